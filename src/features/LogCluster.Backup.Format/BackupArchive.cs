@@ -7,11 +7,14 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// The backup of one cluster: its restore points, packs and indexes. It has the errors of <see cref="BackupRepository"/>.
+/// The backup of one cluster: its restore points, packs and indexes. Its methods throw the same exceptions as
+/// <see cref="BackupRepository"/>.
 /// </summary>
 public sealed class BackupArchive(BackupRepository repository, string id)
 {
-    /// <summary>The PBKDF2 cost that also protects the credentials, so a signature is no cheaper way to guess the key.</summary>
+    /// <summary>
+    /// The PBKDF2 iteration count for signing. It matches credential encryption, so signatures offer no faster way to guess the key.
+    /// </summary>
     private const int KeyIterations = 210_000;
 
     private volatile Tuple<string, byte[]>? _signingKey;
@@ -42,7 +45,7 @@ public sealed class BackupArchive(BackupRepository repository, string id)
         return new(name, point) { Signed = signed, Signature = signature };
     }
 
-    /// <summary>Returns why a restore point is not authentic, as the end of a sentence; null if the key has signed it.</summary>
+    /// <summary>Verifies a restore point's signature. Returns null if it is valid for the key, or else the reason as a clause.</summary>
     public string? FindSignatureFault(StoredPoint stored, string key) =>
         !stored.Signature.Span.ContainsAnyExcept((byte)0) ? "the restore point is unsigned"
         : CryptographicOperations.FixedTimeEquals(stored.Signature.Span, Sign(stored.Name, stored.Signed, key)) ? null
@@ -52,9 +55,9 @@ public sealed class BackupArchive(BackupRepository repository, string id)
     public string FingerprintOf(string key) =>
         key.Length == 0 ? "" : Convert.ToHexString(Sign(new(new(0, 0), 0), default, key), 0, sizeof(int));
 
-    /// <summary>Reads the first intact restore point among these; null if all are corrupt.</summary>
-    /// <param name="damage">Gets the end of a sentence for each restore point that is skipped.</param>
-    /// <param name="key">Also skips the restore points that this key has not signed; null accepts all.</param>
+    /// <summary>Reads the first intact restore point in the list; null if all are corrupt.</summary>
+    /// <param name="damage">Receives the reason, as a clause, for each skipped restore point.</param>
+    /// <param name="key">The key that must have signed the restore point; null disables the signature check.</param>
     public async Task<StoredPoint?> ReadFirstAsync(
         IEnumerable<RestorePointName> names,
         ICollection<string>? damage = null,

@@ -6,7 +6,7 @@ namespace LogCluster.Backup.Format;
 /// The object store location that contains the backups of any number of clusters. Keys are relative to it. A store failure or timeout
 /// throws <see cref="IOException"/>, and a missing or truncated object <see cref="InvalidDataException"/>.
 /// </summary>
-/// <param name="stop">Fails all calls.</param>
+/// <param name="stop">Fails all object store calls when cancelled.</param>
 public sealed class BackupRepository(BucketAddress address, IObjectStore store, TimeProvider time, CancellationToken stop)
 {
     /// <summary>The timeout of one object store request, which transfers a few megabytes at most.</summary>
@@ -39,7 +39,7 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
     public async Task<List<string>> ListAsync(string prefix, bool isLong = false) =>
         (await ListObjectsAsync(prefix, isLong)).ConvertAll(one => one.Name);
 
-    /// <summary>As <see cref="ListAsync"/>, with the length of each object.</summary>
+    /// <summary>Lists the objects directly below a key prefix, as <see cref="ListAsync"/> does, including their sizes.</summary>
     public async Task<List<ListedObject>> ListObjectsAsync(string prefix, bool isLong)
     {
         List<ListedObject> listed = [];
@@ -76,7 +76,7 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
             throw Damaged(key);
     }
 
-    /// <summary>Fills a buffer as far as the object reaches, and returns the number of bytes.</summary>
+    /// <summary>Reads from an object until the buffer is full or the object ends. Returns the number of bytes read.</summary>
     public async Task<int> ReadUpToAsync(string key, long position, Memory<byte> destination)
     {
         var count = 0;

@@ -14,7 +14,10 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
     /// <summary>The maximum number of extents in a merged index, which is about 100 KB.</summary>
     internal static int MergedCountMax => Knob.Of(8_192, min: 4);
 
-    /// <summary>Streams the live extents, one index at a time. The last page has those of the restore point itself, and no index.</summary>
+    /// <summary>
+    /// Streams the live extents, one page per index. The last page has a null index, and contains the extents stored directly in the
+    /// restore point.
+    /// </summary>
     public async IAsyncEnumerable<(IndexObject? Index, List<Extent> Extents)> ReadPagesAsync()
     {
         foreach (var index in topic.Indexes.Append(null))
@@ -24,7 +27,9 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
     /// <summary>
     /// Streams the live extents in pages, each partition's in offset order. Throws <see cref="InvalidDataException"/> at an offset gap.
     /// </summary>
-    /// <param name="onGap">Receives each gap and its cause instead. The gap appears in the page as an extent without a pack.</param>
+    /// <param name="onGap">
+    /// If set, receives each gap and its cause instead of an exception. The page then lists the gap as an extent without a pack.
+    /// </param>
     public async IAsyncEnumerable<List<Extent>> ReadWholeAsync(Action<Extent, string>? onGap = null)
     {
         var reached = topic.Partitions.ConvertAll(partition => partition.StartOffset);
@@ -71,7 +76,10 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
         }
     }
 
-    /// <summary>Moves the topic's own extents into an index of this name, if they are many. A failure changes nothing.</summary>
+    /// <summary>
+    /// Moves the extents stored directly in the restore point into a new index object, once they exceed a threshold. A failure loses no
+    /// live extent.
+    /// </summary>
     public async Task CompactIndexAsync(string name)
     {
         topic.Extents = topic.Extents.FindAll(IsLive);
@@ -92,7 +100,9 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
         topic.Extents = [];
     }
 
-    /// <summary>Reads the live extents of one index; for null, those in the restore point itself.</summary>
+    /// <summary>
+    /// Reads the live extents of an index. If the index is null, returns the live extents stored directly in the restore point.
+    /// </summary>
     internal async Task<List<Extent>> ReadAsync(IndexObject? index) =>
         (index is null ? topic.Extents : await archive.ReadIndexAsync(topic.Id, index)).FindAll(IsLive);
 

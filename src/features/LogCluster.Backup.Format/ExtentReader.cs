@@ -16,10 +16,12 @@ public sealed class ExtentReader(BackupArchive archive, Uuid topicId, MemoryBudg
     /// <summary>The largest gap within one range read. Downloading these unneeded bytes is cheaper than another request.</summary>
     private static int GapBytesMax => Knob.Of(256 << 10);
 
-    /// <summary>Once set, no further read starts, and the stream ends after the reads in flight.</summary>
+    /// <summary>Whether to stop starting reads. Once set, the stream ends after the in-flight reads complete.</summary>
     public bool IsDraining { get; set; }
 
-    /// <summary>Streams extents in order. Their bytes are valid until the next one. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Streams extents in order. An extent's bytes are valid only until the enumerator advances. Throws <see cref="IOException"/>.
+    /// </summary>
     /// <param name="heldBytes">The bytes that the caller already holds from the budget.</param>
     public async IAsyncEnumerable<LoadedExtent> ReadAsync(IEnumerable<Extent> extents, long heldBytes = 0)
     {

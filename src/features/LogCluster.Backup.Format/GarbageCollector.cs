@@ -21,7 +21,9 @@ public sealed class GarbageCollector(BackupArchive archive)
     /// <summary>The number of missing or truncated objects, and of unreadable indexes. Valid after the sweep.</summary>
     public int MissingCount => _topics.Values.Sum(marks => marks.Unseen.Count + marks.Unreadable.Count);
 
-    /// <summary>Why a deletion has failed; null if none has. After a failure the collector deletes nothing, but still checks.</summary>
+    /// <summary>
+    /// The error of a failed deletion, or null. After a failure, the collector stops deleting but still checks for missing objects.
+    /// </summary>
     public string? Problem { get; private set; }
 
     /// <summary>Marks the objects of the retained restore points, which are in write order.</summary>
@@ -49,8 +51,10 @@ public sealed class GarbageCollector(BackupArchive archive)
     public Task DeletePointsAsync(IEnumerable<RestorePointName> names) =>
         DeleteAsync(archive.PointsPrefix, names.Select(name => $"{name}"));
 
-    /// <summary>Deletes the unmarked objects from before a round. A topic with an unreadable index loses none.</summary>
-    /// <param name="horizon">Null only checks for missing objects.</param>
+    /// <summary>
+    /// Deletes the unreferenced objects written before a round. Nothing is deleted from a topic with an unreadable index.
+    /// </summary>
+    /// <param name="horizon">The first round to retain entirely; null to check for missing objects without deleting any.</param>
     public async Task SweepAsync(RoundId? horizon)
     {
         foreach (var directory in await archive.Repository.ListAsync(archive.TopicsPrefix, isLong: true))
@@ -85,7 +89,7 @@ public sealed class GarbageCollector(BackupArchive archive)
         return damaged;
     }
 
-    /// <summary>Computes FNV-1a. A collision never deletes a live object.</summary>
+    /// <summary>Hashes an object name with FNV-1a. A hash collision cannot cause a live object to be deleted.</summary>
     private static ulong HashOf(string name)
     {
         var hash = 14_695_981_039_346_656_037;
@@ -139,7 +143,9 @@ public sealed class GarbageCollector(BackupArchive archive)
 
     private sealed class Marks
     {
-        /// <summary>The minimum length, by name hash, of each live object that no listing has shown with that length yet.</summary>
+        /// <summary>
+        /// The expected minimum size of each live object, keyed by name hash. An entry is removed once a listing confirms that size.
+        /// </summary>
         public Dictionary<ulong, int> Unseen { get; } = [];
 
         public HashSet<string> Unreadable { get; } = new(StringComparer.Ordinal);

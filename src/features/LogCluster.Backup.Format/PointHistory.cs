@@ -12,7 +12,7 @@ public static class PointHistory
     public static string Show(long timeMs) =>
         DateTimeOffset.FromUnixTimeMilliseconds(timeMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    /// <summary>Lists the restore points of all backups in a repository, or of one, in write order.</summary>
+    /// <summary>Lists the restore points of one backup, or of all backups in the repository, in write order.</summary>
     public static async Task<List<BackupResponse.ListedPoint>> ListAsync(BackupRepository repository, string backupId)
     {
         var rows = new List<BackupResponse.ListedPoint>();

@@ -48,7 +48,9 @@ public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long Keep
     /// <summary>Returns the round from which all objects are retained, because a delayed restore point may still reference them.</summary>
     public RoundId FindHorizon(List<RestorePointName> names) => names[FindLastOlder(names, Math.Min(KeepMs, DayMs))].Round;
 
-    /// <summary>Returns the index of the last restore point that, like all before it, has at least this age; 0 without one.</summary>
+    /// <summary>
+    /// Returns the index of the last restore point in the leading sequence that is at least <c>ageMs</c> old; 0 if there is none.
+    /// </summary>
     private int FindLastOlder(List<RestorePointName> names, long ageMs) =>
         Math.Max(0, names.TakeWhile(name => SteadyMs - SteadyMsOf(name) >= ageMs && !Newest.Name.Round.IsBefore(name.Round)).Count() - 1);
 

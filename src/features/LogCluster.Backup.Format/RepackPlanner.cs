@@ -29,7 +29,7 @@ internal sealed class RepackPlanner(SavedTopic topic)
         }
     }
 
-    /// <summary>Returns the steps for these live extents, in their order.</summary>
+    /// <summary>Plans the repack steps for the given live extents, preserving their order.</summary>
     public List<RepackStep> Plan(List<Extent> extents, int packBytesMax)
     {
         var (plan, run, runBytes) = (new List<RepackStep>(), new Queue<Pack>(), 0);

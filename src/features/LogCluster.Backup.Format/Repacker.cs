@@ -30,7 +30,9 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
     /// <summary>The partitions with a corrupt extent. Their packs are not rewritten.</summary>
     public HashSet<int> Damaged { get; } = [];
 
-    /// <summary>Writes and verifies the new packs and indexes. Returns whether there is anything to adopt.</summary>
+    /// <summary>
+    /// Writes and verifies the new packs and indexes. Returns whether there are changes for a later restore point to include.
+    /// </summary>
     public async Task<bool> RunAsync()
     {
         var (indexes, extents, hasChanged) = (new List<IndexObject>(), new List<Extent>(), false);
@@ -151,7 +153,7 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
         return true;
     }
 
-    /// <summary>Closes the gaps that dropped batches have left, and returns the pack size.</summary>
+    /// <summary>Compacts the pack buffer to remove the gaps left by dropped batches, and returns the final size.</summary>
     private static int Seal(List<Extent> extents, Span<byte> pack)
     {
         var length = 0;
@@ -165,7 +167,9 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
         return length;
     }
 
-    /// <summary>Stores all extents of a pack in the same index, so that one page shows how much of the pack is live.</summary>
+    /// <summary>
+    /// Writes index objects for the extents. Each pack's extents stay in one index, so a single page shows how much of the pack is live.
+    /// </summary>
     private async Task WriteIndexesAsync(List<Extent> extents)
     {
         var page = new List<Extent>();

@@ -3,10 +3,10 @@ using System.Globalization;
 namespace LogCluster.Backup.Format;
 
 /// <summary>Identifies one backup round. It prefixes the name of every object that the round writes.</summary>
-/// <param name="Epoch">Higher for each coordinator than for those before it.</param>
+/// <param name="Epoch">The backup coordinator's epoch, which increases with each new coordinator.</param>
 public sealed record RoundId(long Epoch, long Number)
 {
-    /// <summary>Parses the round from an object name; null for a foreign name, or an epoch that could overflow.</summary>
+    /// <summary>Parses the round from an object name. Returns null if the name has another format, or the epoch could overflow.</summary>
     public static RoundId? Of(string name) =>
         name.Split('-') is [var first, var second, _]
         && NumberOf(first) is < long.MaxValue / 2 and var epoch
@@ -32,7 +32,7 @@ public sealed record RestorePointName(RoundId Round, long TimeMs)
     /// <summary>
     /// Returns the restore points at or before a time, best match first. After a clock jump, time order differs from write order.
     /// </summary>
-    /// <param name="names">In write order.</param>
+    /// <param name="names">The restore point names, in write order.</param>
     /// <param name="atMs">-1 selects the most recently written restore point.</param>
     public static IEnumerable<RestorePointName> AtOrBefore(IEnumerable<RestorePointName> names, long atMs) =>
         atMs < 0 ? names.Reverse() : names.Reverse().Where(name => name.TimeMs <= atMs).OrderByDescending(name => name.TimeMs);

@@ -4,15 +4,15 @@ using LogCluster.Records;
 namespace LogCluster.Backup.Format;
 
 /// <summary>The result of verifying all data that a restore point contains for one topic.</summary>
-/// <param name="RecordCount">Without markers, but with aborted records.</param>
-/// <param name="Damage">The end of a sentence for each object that is missing or damaged.</param>
+/// <param name="RecordCount">The number of records, including aborted records but excluding transaction markers.</param>
+/// <param name="Damage">A description, as a clause, of each missing or corrupt object.</param>
 public sealed record TopicVerification(long RecordCount, long SizeBytes, IReadOnlyList<string> Damage)
 {
     private const int MemoryBytes = 64 << 20;
 
     /// <summary>
-    /// Checks that the extents cover each offset, that each has its checksum, and that its batches have theirs and are in order. Throws
-    /// <see cref="IOException"/> if the store fails.
+    /// Verifies a topic's backup: offset coverage, extent checksums, batch checksums and batch order. Throws <see cref="IOException"/> if
+    /// the store fails.
     /// </summary>
     public static async Task<TopicVerification> RunAsync(BackupArchive archive, RestorePoint.SavedTopic topic)
     {

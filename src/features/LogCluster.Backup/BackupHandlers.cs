@@ -9,7 +9,7 @@ namespace LogCluster.Backup;
 /// corrupt object, as INVALID_REQUEST. Thread-safe.
 /// </summary>
 /// <param name="service">Returns the service, and builds it on first use.</param>
-/// <param name="usesThreadPool">False in the simulator and on the scheduler of a test.</param>
+/// <param name="usesThreadPool">Returns whether handlers run on the thread pool; false in the simulator and under a test scheduler.</param>
 public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, Func<bool> usesThreadPool)
 {
     private BackupContext Node => service().Context;

@@ -38,7 +38,9 @@ public sealed class BackupService
     /// <summary>The age of the last complete restore point; null unless this broker coordinates a backup.</summary>
     public long? AgeMs => _node.IsCoordinator && _node.Address.Length > 0 ? _status.AgeMs : null;
 
-    /// <summary>The number of objects that retained restore points lack; null unless this broker coordinates a backup.</summary>
+    /// <summary>
+    /// The number of missing objects that retained restore points reference; null unless this broker coordinates a backup.
+    /// </summary>
     public int? MissingCount => AgeMs is null ? null : _backups.Maintenance.MissingCount;
 
     /// <summary>The report of the running or last restore that this broker has coordinated; null without one.</summary>

@@ -4,27 +4,29 @@ namespace LogCluster.Core;
 public static class Clocks
 {
     /// <summary>
-    /// The time of day, in milliseconds since 1970, for what is stored or shown. An operator or NTP may step it by hours in either
-    /// direction.
+    /// Returns the wall-clock time in Unix milliseconds, for stored or displayed timestamps. An operator or NTP may step it by hours in
+    /// either direction.
     /// </summary>
     public static long WallClockMs(this TimeProvider time) => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>
-    /// Milliseconds since some moment in the past, for whatever schedules or times out. It never steps, and means nothing to another
+    /// Returns the monotonic time in milliseconds, for scheduling and timeouts. The value never jumps, and is meaningful only within this
     /// process.
     /// </summary>
     public static long MonotonicMs(this TimeProvider time) => (long)time.GetElapsedTime(0).TotalMilliseconds;
 }
 
-/// <summary>Notices steps of the wall clock, for an owner that has derived something from the time of day. Not thread-safe.</summary>
+/// <summary>Detects wall-clock jumps, so that the caller can recalculate values derived from the time of day. Not thread-safe.</summary>
 public sealed class WallClockWatch(TimeProvider time)
 {
-    /// <summary>The two clocks cannot be read at the same instant, so a smaller change of their difference is no step.</summary>
+    /// <summary>
+    /// The smallest clock shift that counts as a jump. Smaller shifts are noise, because the two clocks cannot be read simultaneously.
+    /// </summary>
     private const long StepMsMin = 1_000;
 
     private long _differenceMs = time.WallClockMs() - time.MonotonicMs();
 
-    /// <summary>True if the wall clock has stepped since this last returned true, or since the watch began.</summary>
+    /// <summary>Returns whether the wall clock has jumped since the last reported jump, or since this watch was created.</summary>
     public bool TakeStep()
     {
         var differenceMs = time.WallClockMs() - time.MonotonicMs();

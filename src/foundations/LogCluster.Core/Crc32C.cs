@@ -5,7 +5,7 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Core;
 
 /// <summary>
-/// CRC-32C (Castagnoli), the checksum of record batches and producer snapshots, by the processor's instruction. Each instruction waits
+/// Computes CRC-32C (Castagnoli), the checksum of record batches and producer snapshots, with hardware instructions. Each instruction waits
 /// three cycles for the previous one, so long data is divided into three lanes that run in parallel. A table combines their checksums.
 /// </summary>
 public static class Crc32C
@@ -13,7 +13,7 @@ public static class Crc32C
     /// <summary>The lane size for long data, where combining lanes costs almost nothing.</summary>
     private const int LongLaneBytes = 4096;
 
-    /// <summary>The lane size for the rest. Three of these are about the shortest data for which lanes are faster.</summary>
+    /// <summary>The lane size for data too short for long lanes. Below about three short lanes, parallel lanes give no speedup.</summary>
     private const int ShortLaneBytes = 256;
 
     private const int Lanes = 3;
@@ -89,8 +89,8 @@ public static class Crc32C
     }
 
     /// <summary>
-    /// The checksum after the number of zero bytes that the table stands for. It is linear, so each byte is shifted alone and the results
-    /// are xored.
+    /// Advances a checksum over the number of zero bytes that the table encodes. CRCs are linear, so each byte is shifted separately and
+    /// the results are XORed.
     /// </summary>
     private static uint Shift(uint[] table, uint crc) =>
         table[crc & 0xff] ^ table[0x100 + ((crc >> 8) & 0xff)] ^ table[0x200 + ((crc >> 16) & 0xff)] ^ table[0x300 + (crc >> 24)];

@@ -1,6 +1,6 @@
 namespace LogCluster.Core;
 
-/// <summary>Measures how similar two words are, to suggest the right one for a mistyped one.</summary>
+/// <summary>Measures the similarity of two words, to suggest corrections for typos.</summary>
 public static class EditDistance
 {
     /// <summary>The number of letters to insert, delete, replace, or swap with a neighbour (optimal string alignment).</summary>

@@ -1,9 +1,9 @@
 namespace LogCluster.Core;
 
 /// <summary>
-/// The ids of all events that a node logs. An id never changes its meaning, and a removed one is not used again, so alerts may rely on
-/// them. The thousands are the area, which is also the name of the logger. A field has the same name and meaning in all events;
-/// <c>EventIdTests</c> has the list. In JSON, Duration is in milliseconds, and PartitionCount is the number of the Partitions.
+/// The ids of all log events of a node. Ids never change meaning and are never reused, so alerts can rely on them. Each block of 1,000 ids
+/// belongs to one area, which is also the logger name. Fields have the same name and meaning in all events; <c>EventIdTests</c> lists them.
+/// In JSON, <c>Duration</c> is in milliseconds, and <c>PartitionCount</c> is the length of <c>Partitions</c>.
 /// </summary>
 public static class EventIds
 {

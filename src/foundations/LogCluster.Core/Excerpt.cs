@@ -10,7 +10,7 @@ public static class Excerpt
 
     public static string Of(string text) => text.Length <= LengthMax ? text : $"{text.AsSpan(0, LengthMax)}…";
 
-    /// <summary>The first names of a list, and how many more there are: thousands would hide the rest of a message.</summary>
+    /// <summary>Formats the first few names and a count of the remainder, so that a long list does not overwhelm a message.</summary>
     public static string OfNames(IReadOnlyCollection<string> names) =>
         $"{string.Join(", ", names.Take(NamesMax))}{(names.Count > NamesMax ? $" and {names.Count - NamesMax} more" : "")}";
 

@@ -12,7 +12,9 @@ public sealed class ExtensionPoint<T>
     /// <summary>The implementation; null until a feature registers it. It remains set after the feature stops.</summary>
     public T? Current => Volatile.Read(ref _current);
 
-    /// <summary>The implementation of a feature that every node installs before it loads metadata.</summary>
+    /// <summary>
+    /// The registered implementation; throws if there is none. Use it for features that every node installs before loading metadata.
+    /// </summary>
     public T Required => Current ?? throw new InvalidOperationException($"No module has registered {typeof(T).Name}.");
 
     /// <summary>Sets the implementation. A second call violates an invariant.</summary>

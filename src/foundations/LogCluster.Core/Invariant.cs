@@ -20,5 +20,5 @@ public static class Invariant
     public static void Fail(string? what) => throw new InvariantViolationException($"Invariant does not hold: {what}");
 }
 
-/// <summary>A defect of this binary. The failure costs the unit that it concerns; see "Faults" in ARCHITECTURE.md.</summary>
+/// <summary>Thrown when an invariant fails, which indicates a bug. Only the affected unit fails; see "Faults" in ARCHITECTURE.md.</summary>
 public sealed class InvariantViolationException(string message) : Exception(message);

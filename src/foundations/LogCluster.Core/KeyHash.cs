@@ -4,8 +4,8 @@ using System.Numerics;
 namespace LogCluster.Core;
 
 /// <summary>
-/// SipHash-2-4 with 128 bits. Compaction keeps one record for each hash, so two keys with the same hash would cost a record. With a secret
-/// seed such keys cannot be chosen.
+/// Hashes record keys with 128-bit SipHash-2-4. Compaction retains one record per hash, so a collision would lose a record. The secret seed
+/// prevents deliberate collisions.
 /// </summary>
 public readonly struct KeyHash(ulong seed0, ulong seed1)
 {

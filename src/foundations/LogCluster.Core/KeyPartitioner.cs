@@ -1,8 +1,6 @@
 namespace LogCluster.Core;
 
-/// <summary>
-/// Finds the partition of the internal topic that holds a group or a transactional id. Kafka's brokers and tools compute the same one.
-/// </summary>
+/// <summary>Maps a group id or transactional id to a partition of its internal topic, exactly as Kafka brokers and tools do.</summary>
 public static class KeyPartitioner
 {
     public static int PartitionOf(string key, int partitionCount)

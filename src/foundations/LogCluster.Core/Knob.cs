@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Core;
 
 /// <summary>
-/// A size or a limit that must not change any result: that of a buffer, a chunk or a turn. A node always has the real value. The simulator
-/// draws smaller ones from its seed, so that little data crosses every boundary, as with the knobs of FoundationDB.
+/// Provides tunable sizes and limits that must not affect results, such as buffer sizes. Real nodes always use the production value. The
+/// simulator derives smaller values from its seed, so that small workloads reach every boundary, as FoundationDB's knobs do.
 /// </summary>
 public static class Knob
 {
@@ -31,5 +31,7 @@ public static class Knob
     }
 }
 
-/// <summary>Returns a value from <paramref name="min"/> to <paramref name="real"/>, always the same one for the same arguments.</summary>
+/// <summary>
+/// Chooses a knob's value between <paramref name="min"/> and <paramref name="real"/>. The same arguments must always yield the same value.
+/// </summary>
 public delegate int KnobSource(string name, int min, int real);

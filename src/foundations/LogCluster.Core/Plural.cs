@@ -1,6 +1,6 @@
 namespace LogCluster.Core;
 
-/// <summary>Makes a noun agree with its number, in sentences for people.</summary>
+/// <summary>Formats counts with a singular or plural noun for user-facing messages.</summary>
 public static class Plural
 {
     /// <summary>A number with its noun, such as <c>1 record</c> or <c>2 records</c>. Null becomes <c>some records</c>.</summary>

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace LogCluster.Core;
 
-/// <summary>Reads the format of java.util.Properties, which Kafka's server.properties has.</summary>
+/// <summary>Parses the java.util.Properties format, as used by Kafka's server.properties.</summary>
 public static class PropertiesFile
 {
     /// <summary>Parses the entries in order, each with its first line number, counted from 1. Parsing never fails.</summary>
@@ -36,7 +36,7 @@ public static class PropertiesFile
         }
     }
 
-    /// <summary>True for an odd number of backslashes at the end.</summary>
+    /// <summary>Returns whether a line continues on the next line, which an odd number of trailing backslashes indicates.</summary>
     private static bool EndsWithContinuation(string text) => (text.Length - text.TrimEnd('\\').Length) % 2 == 1;
 
     private static (string Key, string Value) Split(string line)

@@ -1,10 +1,10 @@
 namespace LogCluster.Core;
 
 /// <summary>An offset range that a log removed on purpose. Compaction and queues may remove only some records of the range.</summary>
-/// <param name="WallClockMs">When the node noticed it, within about a second.</param>
+/// <param name="WallClockMs">The time at which the node detected the removal, accurate to about a second.</param>
 public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long EndOffset, long WallClockMs = 0)
 {
-    /// <summary>The cause as the end of a sentence, for the node's log and for tools.</summary>
+    /// <summary>The cause of the removal, worded to complete a sentence in logs and tool output.</summary>
     public string Reason =>
         Cause switch
         {

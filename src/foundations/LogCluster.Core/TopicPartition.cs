@@ -1,6 +1,8 @@
 namespace LogCluster.Core;
 
-/// <summary>A partition by name. Ordered by topic (ordinal) and partition, so that the simulator replays iterations.</summary>
+/// <summary>
+/// Identifies a partition by topic name and index. Sorts by ordinal name, then index, so that iteration is deterministic in the simulator.
+/// </summary>
 public readonly record struct TopicPartition(string Topic, int Partition) : IComparable<TopicPartition>
 {
     public int CompareTo(TopicPartition other)
@@ -9,7 +11,7 @@ public readonly record struct TopicPartition(string Topic, int Partition) : ICom
         return byTopic != 0 ? byTopic : Partition.CompareTo(other.Partition);
     }
 
-    /// <summary><c>topic-partition</c>, as in directory names.</summary>
+    /// <summary>Formats the partition as <c>topic-partition</c>, as in directory names.</summary>
     public override string ToString() => $"{Topic}-{Partition}";
 
     public static bool operator <(TopicPartition left, TopicPartition right) => left.CompareTo(right) < 0;
@@ -43,7 +45,8 @@ public readonly record struct NodeId(int Value) : IComparable<NodeId>
 public readonly record struct LeaderEpoch(int Value) : IComparable<LeaderEpoch>
 {
     /// <summary>
-    /// Added to each epoch when metadata is lost: more changes than a partition has while a controller is down for weeks.
+    /// The amount added to each epoch after metadata loss. It exceeds the leader changes that a controller could miss during weeks of
+    /// downtime.
     /// </summary>
     public const int RecoveryLeap = 1_000_000;
 
@@ -73,7 +76,7 @@ public readonly record struct OffsetAndEpoch(long Offset, LeaderEpoch Epoch)
     public override string ToString() => $"{Offset}@{Epoch}";
 }
 
-/// <summary>Arranges partitions as Kafka's messages list them.</summary>
+/// <summary>Arranges partitions in the layout that Kafka protocol messages use.</summary>
 public static class TopicPartitions
 {
     public static List<(string Topic, List<int> Indexes)> ByTopic(this IEnumerable<TopicPartition> partitions) =>

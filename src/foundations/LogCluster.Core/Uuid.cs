@@ -6,7 +6,7 @@ namespace LogCluster.Core;
 /// <summary>
 /// A 128-bit identifier of a topic, a log directory or a client instance. As in Kafka its text is base64 with '-' and '_', 22 characters
 /// without padding, and its bytes are big-endian. It consists of two words instead of a <see cref="UInt128"/>, whose layout only the
-/// runtime knows: methods that use one cannot be compiled ahead of time, and the JIT compiler would slow down the start of the node.
+/// runtime knows. That type prevents ahead-of-time compilation, and JIT compilation would slow node startup.
 /// </summary>
 /// <param name="High">The first eight bytes.</param>
 /// <param name="Low">The last eight bytes.</param>
@@ -17,13 +17,13 @@ public readonly record struct Uuid(ulong High, ulong Low) : IComparable<Uuid>
     /// <summary>Means that there is no id.</summary>
     public static readonly Uuid Zero;
 
-    /// <summary>Kafka reserves the ids up to this one.</summary>
+    /// <summary>The upper bound of the ids that Kafka reserves.</summary>
     private static readonly Uuid Reserved = new(100);
 
     /// <summary>The topic id of <c>__cluster_metadata</c> (KIP-595).</summary>
     public static readonly Uuid MetadataTopic = new(1);
 
-    /// <summary>An id with a small number, like the reserved ones.</summary>
+    /// <summary>Creates an id from a small number, such as a reserved id.</summary>
     public Uuid(ulong value)
         : this(0, value) { }
 

@@ -10,8 +10,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace LogCluster.Http;
 
 /// <summary>
-/// Tells who sent an HTTP request: the user that has authenticated, else that of the connection's certificate, else anonymous. A password
-/// may come in a header or from a form; the server's <see cref="IHttpLogin"/> checks both.
+/// Identifies the sender of an HTTP request: the authenticated user, otherwise the client certificate's user, otherwise anonymous. A
+/// password may come in a header or from a form; the server's <see cref="IHttpLogin"/> checks both.
 /// </summary>
 public static class HttpCaller
 {
@@ -24,7 +24,7 @@ public static class HttpCaller
     public static PeerAddress PeerOf(HttpContext context) =>
         SocketNetwork.AddressOf(new IPEndPoint(context.Connection.RemoteIpAddress!, context.Connection.RemotePort));
 
-    /// <summary>Asks for a Basic authentication.</summary>
+    /// <summary>Adds an HTTP Basic authentication challenge to the response.</summary>
     public static void Challenge(HttpResponse response, string realm = OwnRealm)
     {
         response.StatusCode = StatusCodes.Status401Unauthorized;
@@ -74,13 +74,13 @@ public static class HttpCaller
     }
 }
 
-/// <summary>Checks the passwords of those who call over HTTP. Thread-safe.</summary>
+/// <summary>Verifies the passwords of HTTP clients. Thread-safe.</summary>
 public interface IHttpLogin
 {
-    /// <summary>False if there is no user that could authenticate.</summary>
+    /// <summary>Whether any user exists that can authenticate.</summary>
     bool HasUsers { get; }
 
     /// <summary>Verifies the user name and password of an HTTP client.</summary>
-    /// <param name="aborted">Ends the wait for the check with a refusal.</param>
+    /// <param name="aborted">Cancels the wait for verification, which rejects the attempt.</param>
     Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted);
 }

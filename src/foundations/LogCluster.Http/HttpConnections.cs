@@ -3,8 +3,8 @@ using Microsoft.AspNetCore.Connections;
 namespace LogCluster.Http;
 
 /// <summary>
-/// Limits the HTTP connections. At the limit a new one replaces the one that has been silent for longest, so that silent clients cannot
-/// lock out browsers, or the probes of Kubernetes. A connection with a running request goes last. Thread-safe.
+/// Limits the number of HTTP connections. At the limit, a new connection evicts the longest-idle connection, so idle clients cannot lock
+/// out browsers or Kubernetes probes. Connections with a running request are evicted last. Thread-safe.
 /// </summary>
 internal sealed class HttpConnections(int connectionsMax)
 {

@@ -28,8 +28,8 @@ public sealed class HttpServer : IAsyncDisposable
     private IReadOnlyList<Socket> _sockets = [];
 
     /// <summary>Configures a server without starting it.</summary>
-    /// <param name="json">The shapes that the routes read and write.</param>
-    /// <param name="logging">Gets Kestrel's reports, such as the exception of a route; null drops them.</param>
+    /// <param name="json">The serializer context for request and response types.</param>
+    /// <param name="logging">Receives Kestrel's logs, such as route exceptions; null discards them.</param>
     public HttpServer(HttpEndpoint endpoint, HttpLimits limits, JsonSerializerContext json, ILoggerFactory? logging = null)
     {
         _endpoint = endpoint;
@@ -73,7 +73,8 @@ public sealed class HttpServer : IAsyncDisposable
     public bool IsOnLoopback { get; private set; }
 
     /// <summary>
-    /// An application that reads no files and no environment, leaves signals to the program, and accepts only exact JSON.
+    /// Creates an application builder with strict JSON parsing, no configuration from files or environment variables, and no signal
+    /// handlers.
     /// </summary>
     public static WebApplicationBuilder CreateBuilder(JsonSerializerContext json)
     {
@@ -125,7 +126,7 @@ public sealed class HttpServer : IAsyncDisposable
             listener.Use(next => connection => tls.ServeAsync(connection, next));
     }
 
-    /// <summary>Aborts the connections, and waits for no request.</summary>
+    /// <summary>Stops the server and aborts its connections, without waiting for running requests.</summary>
     public ValueTask DisposeAsync() => App.DisposeAsync();
 
     private sealed class NoSignals : IHostLifetime
@@ -135,7 +136,7 @@ public sealed class HttpServer : IAsyncDisposable
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
 
-    /// <summary>Keeps the host out of the log: it would repeat a failed start with a stack trace.</summary>
+    /// <summary>Suppresses the web host's log output, which would repeat a startup failure with a stack trace.</summary>
     private sealed class KestrelLoggers(ILoggerFactory logging) : ILoggerFactory
     {
         public ILogger CreateLogger(string categoryName) =>
@@ -147,8 +148,8 @@ public sealed class HttpServer : IAsyncDisposable
     }
 }
 
-/// <summary>Where an <see cref="HttpServer"/> listens, and how it learns who calls.</summary>
-/// <param name="Address">An empty host stands for all addresses of the machine, and port 0 for a free one.</param>
+/// <summary>The listen address and authentication settings of an <see cref="HttpServer"/>.</summary>
+/// <param name="Address">The address to bind. An empty host binds all addresses; port 0 selects a free port.</param>
 /// <param name="Tls">Null for plain HTTP.</param>
 public sealed record HttpEndpoint(PeerAddress Address, IHttpLogin Login, HttpsConnections? Tls = null)
 {
@@ -156,9 +157,9 @@ public sealed record HttpEndpoint(PeerAddress Address, IHttpLogin Login, HttpsCo
     public IReadOnlyList<IPNetwork> ProxySources { get; init; } = [];
 }
 
-/// <summary>The limits of an <see cref="HttpServer"/>. Those for bytes apply to each request.</summary>
+/// <summary>The connection limit and per-request size limits of an <see cref="HttpServer"/>.</summary>
 public sealed record HttpLimits(int ConnectionsMax, int HeaderBytesMax, int BodyBytesMax)
 {
-    /// <summary>How much a connection receives before its request reads it. The default is Kestrel's.</summary>
+    /// <summary>The maximum bytes that a connection buffers before the request handler reads them. The default is Kestrel's.</summary>
     public int ReadAheadBytesMax { get; init; } = 1 << 20;
 }

@@ -8,7 +8,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace LogCluster.Http;
 
-/// <summary>TLS for HTTP, with the certificates and the rules of a node's other listeners. Thread-safe.</summary>
+/// <summary>Adds TLS to HTTP connections, using the same certificates and rules as the node's other listeners. Thread-safe.</summary>
 /// <param name="reportRefusal">Gets the peer and the reason of each handshake that was refused.</param>
 public sealed class HttpsConnections(TlsServer tls, Action<PeerAddress, string> reportRefusal)
 {

@@ -15,8 +15,8 @@ namespace LogCluster.Http;
 /// Serves the schema registry over HTTP. It rejects cross-site requests, authenticates callers, and limits the memory for bodies.
 /// Thread-safe. Disposing stops it.
 /// </summary>
-/// <param name="admitsStrangers">Whether a caller needs neither a password nor a certificate.</param>
-/// <param name="hosts">The names by which such a caller may call a server on loopback.</param>
+/// <param name="admitsStrangers">Whether anonymous callers are allowed.</param>
+/// <param name="hosts">The host names that anonymous callers may use to reach a loopback server.</param>
 public sealed class RegistryServer(
     HttpEndpoint endpoint,
     Func<bool> admitsStrangers,

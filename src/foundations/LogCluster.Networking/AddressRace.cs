@@ -15,7 +15,7 @@ internal sealed class AddressRace<T>(Func<string, CancellationToken, Task<T>> co
     /// <summary>The Connection Attempt Delay that the RFC recommends.</summary>
     private const int AttemptDelayMs = 250;
 
-    /// <summary>The outcomes of attempts, and null whenever the delay has passed.</summary>
+    /// <summary>The queue of connection attempt results. A null entry signals that the attempt delay has elapsed.</summary>
     private readonly Mailbox<Outcome?> _events = new();
 
     /// <summary>

@@ -12,13 +12,13 @@ namespace LogCluster.Networking;
 /// </summary>
 public sealed class BrokerClient : IDisposable
 {
-    /// <summary>The limit of pending requests; the next one waits. Far above what a fetcher or producer needs.</summary>
+    /// <summary>The maximum number of pending requests; further requests wait. Fetchers and producers stay far below this limit.</summary>
     public const int InFlightMax = 256;
 
-    /// <summary>The part of a session after which the next request authenticates again (KIP-368).</summary>
+    /// <summary>The fraction of the session lifetime after which the next request triggers re-authentication (KIP-368).</summary>
     private const double RenewalShare = 0.8;
 
-    /// <summary>The timeout of a new login that comes before a request without a timeout.</summary>
+    /// <summary>The re-authentication timeout, used if the triggering request has no timeout.</summary>
     private static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(30);
 
     private readonly Lock _lock = new();
@@ -57,10 +57,12 @@ public sealed class BrokerClient : IDisposable
     /// <summary>Completes, but never fails, when the connection has closed for any reason.</summary>
     public Task Closed => _receiving;
 
-    /// <summary>True as soon as requests fail, which is a moment before <see cref="Closed"/> completes.</summary>
+    /// <summary>Whether the connection has failed. It becomes true shortly before <see cref="Closed"/> completes.</summary>
     public bool IsBroken => Volatile.Read(ref _broken) is not null;
 
-    /// <summary>After <see cref="Closed"/>: true if the other side ended the connection, and not a timeout or the owner.</summary>
+    /// <summary>
+    /// Whether the peer closed the connection, as opposed to a timeout or local disposal. Valid after <see cref="Closed"/> completes.
+    /// </summary>
     public bool WasClosedByPeer { get; private set; }
 
     /// <summary>The time since the last response; zero while a request is pending.</summary>
@@ -74,8 +76,8 @@ public sealed class BrokerClient : IDisposable
     }
 
     /// <summary>
-    /// Connects to a broker, and logs in. Throws <see cref="IOException"/> when the broker cannot be reached within
-    /// <paramref name="timeout"/>, or the caller gives up.
+    /// Connects to a broker and authenticates. Throws <see cref="IOException"/> on cancellation, or if the broker is not reached within
+    /// <paramref name="timeout"/>.
     /// </summary>
     public static async Task<BrokerClient> ConnectAsync(
         IDialer dialer,
@@ -248,7 +250,7 @@ public sealed class BrokerClient : IDisposable
         }
     }
 
-    /// <summary>Passes the frame to the pending request, or disposes it.</summary>
+    /// <summary>Completes the pending request with a response frame. Disposes the frame if no request is waiting for it.</summary>
     private void OnResponse(PooledBuffer frame)
     {
         PendingRequest? pending;
@@ -351,7 +353,7 @@ public sealed class BrokerClient : IDisposable
 }
 
 /// <summary>
-/// A response with the frame that contains its records and bytes. The receiver must dispose it; they are invalid afterwards.
+/// A response and the frame that backs its record and byte fields. The caller must dispose it, which invalidates those fields.
 /// </summary>
 public sealed class BrokerResponse<TResponse> : IDisposable
 {

@@ -92,16 +92,16 @@ public sealed partial class Connection : IDisposable
         }
     }
 
-    /// <summary>The client for which the peer, a gateway, has opened this connection; null for all other connections.</summary>
+    /// <summary>The client on whose behalf a gateway opened this connection; null if the peer is not a gateway.</summary>
     public ForwardedClient? Forwarded { get; private set; }
 
-    /// <summary>The sender of its requests: the client of a gateway, or else the peer itself.</summary>
+    /// <summary>The original sender of this connection's requests: the forwarded client if there is one, otherwise the peer.</summary>
     public Caller Origin => Forwarded?.Caller ?? Caller;
 
     /// <summary>The state that the server's protocol keeps for this connection; most have none.</summary>
     public object? ProtocolState { get; set; }
 
-    /// <summary>The bytes that the connections of its user wait for; 0 without a user.</summary>
+    /// <summary>The request and response memory that this user's connections are waiting for; 0 if the connection has no user.</summary>
     internal long AwaitedByUserBytes => (_requestShare?.AwaitedBytes ?? 0) + (_responseShare?.AwaitedBytes ?? 0);
 
     /// <summary>Completes, but never fails, when the connection has closed. Requests may still be running.</summary>
@@ -118,9 +118,7 @@ public sealed partial class Connection : IDisposable
     public TimeSpan Idle =>
         InFlight > 0 && !_isSending && !IsAbandoned ? TimeSpan.Zero : _time.GetElapsedTime(Volatile.Read(ref _lastActivity));
 
-    /// <summary>
-    /// True when either side has closed the connection. A request should not begin another long wait then. From any thread.
-    /// </summary>
+    /// <summary>Whether either side has closed the connection, in which case requests should not start long waits. Thread-safe.</summary>
     public bool IsAbandoned => _closed.Task.IsCompleted || _closing.IsCancellationRequested || _channel.HasPeerClosed;
 
     /// <summary>
@@ -141,13 +139,13 @@ public sealed partial class Connection : IDisposable
     /// <summary>Authenticates the peer; null on a listener without TLS and SASL.</summary>
     internal IConnectionGuard? Guard { get; init; }
 
-    /// <summary>The protocol of the listener; null for the requests and responses of the server's own protocol.</summary>
+    /// <summary>The listener's session protocol, such as AMQP; null if it uses the server's request-response protocol.</summary>
     internal ISessionProtocol? Sessions { get; init; }
 
     /// <summary>The memory of the responses and pushed frames that are not sent yet.</summary>
     public long UnsentBytes => Volatile.Read(ref _unsentBytes);
 
-    /// <summary>For how long the peer has read next to nothing of the frame that is being sent. It may be a moment out of date.</summary>
+    /// <summary>How long the current outgoing frame has made almost no progress. The value may be slightly stale.</summary>
     public TimeSpan SlowSendTime => _isSending && !_watch.IsReceiving ? _watch.Slow : TimeSpan.Zero;
 
     /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
@@ -161,7 +159,7 @@ public sealed partial class Connection : IDisposable
     /// <summary>Switches the framing from the next frame on. Call it from <see cref="IFrameSession.ReceiveAsync"/>.</summary>
     public void UseFraming(Framing framing) => _channel.UseFraming(framing);
 
-    /// <summary>Whether the listener has users, and none of them is authenticated on this connection.</summary>
+    /// <summary>Whether the listener requires authentication and this connection is not authenticated.</summary>
     public bool NeedsLogin => Guard is { IsAdmitted: false };
 
     internal bool IsOnNodesListener(ConnectionLimits limits) => Sessions is null && Listener == limits.NodesListener;
@@ -184,7 +182,7 @@ public sealed partial class Connection : IDisposable
         return _watch;
     }
 
-    /// <summary>How many more bytes of responses its user may hold now; 0 while others wait for that memory.</summary>
+    /// <summary>The response memory still available to this connection's user; 0 while other responses are waiting for memory.</summary>
     public long ResponseRoomBytes => _responseBudget.IsExhausted ? 0 : _responseBudget.FreeBytes;
 
     /// <summary>Whether the connection's user holds more than two thirds of its allowed response memory.</summary>
@@ -211,7 +209,7 @@ public sealed partial class Connection : IDisposable
     public async ValueTask WaitUntilSentAsync(long count) => await _completed.WaitForAsync(count, Timeout.InfiniteTimeSpan);
 
     /// <summary>
-    /// From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.
+    /// Charges later requests on this connection to the given budget, so that they do not wait for other clients' memory.
     /// </summary>
     public void UseBudget(MemoryBudget budget)
     {
@@ -219,7 +217,7 @@ public sealed partial class Connection : IDisposable
         _responseBudget = budget;
     }
 
-    /// <summary>From the next request on, the connection belongs to this client, and its memory counts in that user's shares.</summary>
+    /// <summary>Attributes later requests to a forwarded client, and charges their memory to that user's shares.</summary>
     internal void Forward(ForwardedClient client, MemoryBudget requests)
     {
         (Forwarded, IsDismissed, MayUseReservation) = (client, true, null);
@@ -228,10 +226,12 @@ public sealed partial class Connection : IDisposable
         _channel.UseReceiveBudget(_requestShare);
     }
 
-    /// <summary>The forwarded client has closed its own connection.</summary>
+    /// <summary>
+    /// Records that the forwarded client disconnected, so that the loss of this connection is not attributed to the gateway.
+    /// </summary>
     public void OnClientLeft() => IsDismissed = _closing.IsCancellationRequested;
 
-    /// <summary>Waits while other responses wait for memory, but only until the connection is closed. Never fails.</summary>
+    /// <summary>Waits until no responses are queued for memory, or the connection closes. Never fails.</summary>
     public async ValueTask WaitForResponseMemoryAsync()
     {
         try
@@ -246,8 +246,8 @@ public sealed partial class Connection : IDisposable
     }
 
     /// <summary>
-    /// Sends a frame that no request has asked for, behind all responses that are due, and takes ownership of it. It counts in the same
-    /// limits as a response. This completes when the frame is sent; with false if the connection has ended. From any thread.
+    /// Sends an unsolicited frame after all pending responses, and takes ownership of the frame. Response limits apply. Returns true once
+    /// the frame is sent, or false if the connection has closed. Thread-safe.
     /// </summary>
     public async ValueTask<bool> PushAsync(WireWriter frame)
     {
@@ -264,7 +264,7 @@ public sealed partial class Connection : IDisposable
     /// <summary>The memory of the incomplete request and the unsent responses, which closing the connection releases.</summary>
     internal long HeldBytes => _channel.Incoming.HeldBytes + Volatile.Read(ref _unsentBytes);
 
-    /// <summary>Runs until the peer or the node closes the connection; never throws.</summary>
+    /// <summary>Serves the connection until the peer or the node closes it. Never throws.</summary>
     internal async Task RunAsync()
     {
         var sending = SendResponsesAsync();
@@ -435,8 +435,8 @@ public sealed partial class Connection : IDisposable
     }
 
     /// <summary>
-    /// Counts the memory of a response for this connection at once, but acquires it from the shared budget only after the previous response
-    /// has: a response that cannot be sent yet must not hold memory that the previous one needs.
+    /// Acquires shared budget memory for a response, after the previous response has acquired its own. This order prevents a later response
+    /// from holding memory that an earlier response requires. The connection's own limit is charged immediately.
     /// </summary>
     private async ValueTask<Response?> AcquireMemoryAsync(ValueTask<WireWriter?> response, ValueTask<Response?> previous)
     {
@@ -568,5 +568,5 @@ public sealed partial class Connection : IDisposable
 }
 
 /// <summary>A client whose requests arrive through the gateway of another node.</summary>
-/// <param name="IsSplit">The gateway sends only parts of them, and charges their bytes itself.</param>
+/// <param name="IsSplit">Whether the gateway splits the client's requests and enforces the byte quotas itself.</param>
 public sealed record ForwardedClient(Caller Caller, bool IsSplit);

@@ -6,16 +6,16 @@ namespace LogCluster.Networking;
 /// <summary>The limits for the connections of one server.</summary>
 public sealed record ConnectionLimits
 {
-    /// <summary>The running requests of one connection. At the limit, its next frame is not read.</summary>
+    /// <summary>The maximum number of running requests per connection. At the limit, the connection stops reading.</summary>
     public int InFlightMax { get; init; } = 256;
 
     /// <summary>
-    /// The memory of one connection's unsent responses. Above the limit, its next frame is not read. One response may be larger.
+    /// The memory limit for one connection's unsent responses, above which the connection stops reading. A single response may exceed it.
     /// </summary>
     public long UnsentBytesMax { get; init; } = 1024 * 1024;
 
     /// <summary>
-    /// <c>connections.max.idle.ms</c>: how long a connection stays open without a frame in either direction, or with a stuck one.
+    /// <c>connections.max.idle.ms</c>: the timeout for a connection that transfers no frames, or whose current frame is stalled.
     /// </summary>
     public TimeSpan IdleMax { get; init; } = TimeSpan.FromMinutes(10);
 
@@ -25,10 +25,13 @@ public sealed record ConnectionLimits
     /// <summary>The combined limit for client connections and gateway upstream connections, derived from the open file limit.</summary>
     public int SocketsMax { get; init; } = int.MaxValue;
 
-    /// <summary>What sets <see cref="ConnectionsMax"/>, for the log.</summary>
+    /// <summary>The source of the <see cref="ConnectionsMax"/> limit, as named in log messages.</summary>
     public string ConnectionsMaxOrigin { get; init; } = "max.connections";
 
-    /// <summary>Connections of other nodes beyond the limits for all and for one address, so that clients cannot lock them out.</summary>
+    /// <summary>
+    /// The number of connection slots reserved for other nodes above the total and per-address limits, so that clients cannot lock nodes
+    /// out.
+    /// </summary>
     public int ReservedMax { get; init; }
 
     /// <summary>
@@ -36,13 +39,13 @@ public sealed record ConnectionLimits
     /// </summary>
     public string? NodesListener { get; init; }
 
-    /// <summary><c>max.connections.per.ip.overrides</c>, by numeric address.</summary>
+    /// <summary><c>max.connections.per.ip.overrides</c>: the connection limits of individual IP addresses.</summary>
     public IReadOnlyDictionary<string, int> ConnectionsMaxByAddress { get; init; } = ImmutableDictionary<string, int>.Empty;
 
     /// <summary>Limits how fast new connections may come. Null for no limit. <see cref="NodesListener"/> is exempt.</summary>
     public IConnectionRates? Rates { get; init; }
 
-    /// <summary>The peers that name their clients by the PROXY protocol; null if none does.</summary>
+    /// <summary>The load balancers that report client addresses with the PROXY protocol; null if there are none.</summary>
     public Balancers? Balancers { get; init; }
 
     /// <summary><c>max.connections.per.ip</c>: the maximum number of connections from one address.</summary>
@@ -52,17 +55,19 @@ public sealed record ConnectionLimits
     public TimeSpan RequestStallMax { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// While memory is exhausted, connections whose frame was stuck for longer than this are closed, starting with the longest. A frame
-    /// is stuck while it moves less than an eighth of the memory that its connection holds.
+    /// The stall timeout while memory is exhausted. The longest-stalled connections are closed first. A frame is stalled until it transfers
+    /// an eighth of the memory that its connection holds.
     /// </summary>
     public TimeSpan StallMaxWhenShort { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// The memory of all received requests until they finish. The network acquires it, and the server watches whether it is exhausted.
+    /// The memory budget for unfinished requests. The network acquires from it, and the server monitors it for exhaustion.
     /// </summary>
     public MemoryBudget RequestBudget { get; init; } = new("requests in memory", 512L * 1024 * 1024);
 
-    /// <summary>The memory of all unsent responses, without file regions. A response waits for it before it is sent.</summary>
+    /// <summary>
+    /// The memory budget for unsent responses, excluding file regions. Each response acquires its memory before it is sent.
+    /// </summary>
     public MemoryBudget ResponseBudget { get; init; } = new("responses not yet sent", 256L * 1024 * 1024);
 }
 

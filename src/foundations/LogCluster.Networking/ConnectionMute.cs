@@ -3,13 +3,13 @@ namespace LogCluster.Networking;
 /// <summary>Throttles a connection by delaying its next request (KIP-219). Responses are still sent. Thread-safe.</summary>
 public sealed class ConnectionMute(TimeProvider time)
 {
-    /// <summary>How often a wait looks whether the peer is still there.</summary>
+    /// <summary>The interval at which a throttled connection checks whether its peer has disconnected.</summary>
     private static readonly TimeSpan Step = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
     private long _endTicks;
 
-    /// <summary>The rest of the pause. Does not read the clock for a connection that was never muted.</summary>
+    /// <summary>The remaining throttle time. Does not read the clock for a connection that was never muted.</summary>
     public TimeSpan Left =>
         Volatile.Read(ref _endTicks) is > 0 and var end ? new(Math.Max(0, end - time.GetElapsedTime(0).Ticks)) : TimeSpan.Zero;
 

@@ -21,7 +21,10 @@ public sealed partial class ConnectionServer(
     /// <summary>How often the server looks for idle and stuck connections.</summary>
     private static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long a connection on trial may be silent. A node sends its first request as soon as it has connected.</summary>
+    /// <summary>
+    /// The timeout for the first request of a connection in a provisional reserved slot. A node sends its first request as soon as it has
+    /// connected.
+    /// </summary>
     private static readonly TimeSpan TrialMax = TimeSpan.FromSeconds(2);
 
     /// <summary>The timeout for the PROXY header. A load balancer sends its header as soon as it has connected.</summary>
@@ -68,7 +71,7 @@ public sealed partial class ConnectionServer(
         set => _limits = value;
     }
 
-    /// <summary>Closes all connections and refuses new ones for this reason, until a call with null.</summary>
+    /// <summary>Closes all connections and rejects new connections with the given reason. Pass null to resume accepting.</summary>
     public void Suspend(string? reason)
     {
         lock (_lock)
@@ -80,7 +83,7 @@ public sealed partial class ConnectionServer(
     }
 
     /// <summary>
-    /// Stops the requests of deleted users, before a new user can get the same name. The next sweep closes their connections.
+    /// Revokes the sessions of deleted users before their names can be reused. The next periodic check closes their connections.
     /// </summary>
     public void ReviewLogins()
     {
@@ -121,8 +124,8 @@ public sealed partial class ConnectionServer(
         connection.Dismiss();
     }
 
-    /// <summary>Starts to listen; returns the actual address.</summary>
-    /// <param name="sessions">Another protocol for this address. Its connections count in the same limits.</param>
+    /// <summary>Opens a listener and returns its bound address.</summary>
+    /// <param name="sessions">The listener's session protocol, if any. The same connection limits apply.</param>
     public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol? sessions = null)
     {
         var listener = network.WithReceiveBudget(_limits.RequestBudget).Listen(address);
@@ -151,7 +154,7 @@ public sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Serves or refuses a connection. Returns how long its listener must accept no other.</summary>
+    /// <summary>Accepts or rejects a connection. Returns how long the listener must pause before the next accept.</summary>
     private TimeSpan Admit(string name, IFrameChannel channel, ISessionProtocol? sessions)
     {
         var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
@@ -361,7 +364,8 @@ internal sealed class FrameWatch(TimeProvider time)
     private const long MovedBytesMin = 4_096;
 
     /// <summary>
-    /// The part of its memory that a frame has to move to count as fast. So the more a client holds, the faster it must be.
+    /// The divisor that sets the fraction of its held memory that a frame must transfer to count as fast. Larger holders must transfer
+    /// faster.
     /// </summary>
     private const int HeldPerMoved = 8;
 
@@ -375,7 +379,7 @@ internal sealed class FrameWatch(TimeProvider time)
     /// <summary>The time since the last progress; zero between frames.</summary>
     public TimeSpan Stalled => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_moved.At);
 
-    /// <summary>The time since the last progress that was in proportion to the memory held; zero between frames.</summary>
+    /// <summary>The time since the frame last transferred a sufficient fraction of its held memory; zero between frames.</summary>
     public TimeSpan Slow => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_movedFast.At);
 
     /// <summary>Records the transfer progress of the current frame.</summary>

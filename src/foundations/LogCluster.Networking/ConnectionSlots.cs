@@ -20,7 +20,7 @@ internal sealed class ConnectionSlots
     /// <summary>The connections in ordinary slots that come from a gateway, which has already counted the client's address.</summary>
     private readonly HashSet<Connection> _forwarded = [];
 
-    /// <summary>Sockets that serve clients, but are no connections of this server.</summary>
+    /// <summary>The number of extra sockets opened on behalf of clients, which are not connections to this server.</summary>
     public int LentCount { get; set; }
 
     public IReadOnlyList<(Connection Connection, string Limit)> OnTrial => _onTrial;
@@ -58,8 +58,8 @@ internal sealed class ConnectionSlots
     }
 
     /// <summary>
-    /// Gives a connection beyond the limits a reserved place, until it shows whether it is a node's. False when all reserved places are
-    /// taken.
+    /// Provisionally assigns a reserved slot to an over-limit connection, until the peer proves to be a node. Returns false if no slot is
+    /// free.
     /// </summary>
     public bool TryAddOnTrial(Connection connection, string limit, ConnectionLimits limits)
     {

@@ -5,12 +5,12 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// How a protocol cuts a stream of bytes into frames: each begins with a header of a fixed size, which tells how many bytes follow.
+/// Defines how a protocol splits a byte stream into frames. Each frame starts with a fixed-size header that contains the body length.
 /// Stateless; the real network and the simulated one use the same framing.
 /// </summary>
 public abstract class Framing
 {
-    /// <summary>An int32 size, then that many bytes. A writer of such a frame comes from <see cref="Frame.Begin"/>.</summary>
+    /// <summary>The Kafka framing: an int32 size followed by that many bytes. Use <see cref="Frame.Begin"/> to write a frame.</summary>
     public static Framing Kafka { get; } = new KafkaFraming();
 
     public abstract int HeaderBytes { get; }
@@ -19,13 +19,13 @@ public abstract class Framing
     public virtual bool KeepsHeader => true;
 
     /// <summary>
-    /// The number of bytes after the header. The channel refuses a number that is negative or too large; for any other fault of the header
-    /// this throws <see cref="InvalidFrameException"/>.
+    /// Reads the body length from a frame header. Throws <see cref="InvalidFrameException"/> for a malformed header; the channel itself
+    /// rejects negative or excessive lengths.
     /// </summary>
     public abstract int BodyBytesOf(ReadOnlySpan<byte> header);
 
     /// <summary>
-    /// Fills in what is known only when a frame has been written, such as its size. The channel calls it before it sends.
+    /// Fills in the fields that depend on the finished frame, such as its size. The channel calls this method before sending.
     /// </summary>
     public abstract void Complete(WireWriter frame);
 

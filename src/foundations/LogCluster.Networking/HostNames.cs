@@ -3,9 +3,9 @@ using System.Net.Sockets;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Connects to hosts by name, also while name servers are slow or down. A lookup outlives the caller that started it, so a retry finds
-/// its result. Each new connection looks its name up again, because a host may have moved, but takes the last known addresses if that is
-/// slow or fails. Thread-safe.
+/// Connects to hosts by name, tolerating slow or unavailable DNS servers. A lookup continues after its caller gives up, so a retry can use
+/// the result. New connections resolve the name again in case the host moved, and use cached addresses if the lookup is slow or fails.
+/// Thread-safe.
 /// </summary>
 /// <param name="lookUp">Returns the numeric addresses of a name, at least one. Throws <see cref="SocketException"/>.</param>
 public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, TimeProvider time)
@@ -21,7 +21,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
     /// </summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>How long a result serves without another lookup, so that retries do not flood the name server.</summary>
+    /// <summary>How long a DNS result is reused without a new lookup, so that retries do not flood the name server.</summary>
     private static readonly TimeSpan FreshTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _lock = new();
@@ -61,7 +61,9 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
             connection.Dispose();
     }
 
-    /// <summary>Starts a lookup if one is due, and waits for it: briefly if older addresses are known.</summary>
+    /// <summary>
+    /// Returns a name's cache entry, refreshing it if it is stale. Waits only briefly for the lookup if cached addresses exist.
+    /// </summary>
     private async Task<Entry> FindAsync(string name, CancellationToken cancellation)
     {
         Entry? entry;
@@ -116,7 +118,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
 
         public IReadOnlyList<string> Addresses { get; set; } = [];
 
-        /// <summary>Why there are no addresses.</summary>
+        /// <summary>The DNS lookup error, if the name has no addresses.</summary>
         public SocketError Error { get; set; }
 
         public string? LastReached { get; set; }

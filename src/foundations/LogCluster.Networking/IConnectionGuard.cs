@@ -23,26 +23,29 @@ public interface IConnectionGuard
     /// </summary>
     Task OpenAsync();
 
-    /// <summary>Looks at a frame before the protocol gets it. Null lets the frame pass. The guard never disposes the frame.</summary>
+    /// <summary>
+    /// Inspects a frame before the protocol handles it. Returns a reply to intercept the frame, or null to allow it. Never disposes the
+    /// frame.
+    /// </summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 
     /// <summary>Whether the peer is authenticated, and <c>Review</c> has not revoked its session.</summary>
     bool IsAdmitted { get; }
 
     /// <summary>
-    /// Authenticates the client of an <see cref="ISessionProtocol"/>. The same user may repeat it, to prolong its session.
+    /// Authenticates the client of an <see cref="ISessionProtocol"/>. The same user may re-authenticate to extend the session.
     /// </summary>
-    /// <param name="secret">A password, or a token of OAuth.</param>
+    /// <param name="secret">A password or an OAuth token.</param>
     Task<LoginOutcome> LogInAsync(string user, string secret);
 }
 
-/// <summary>How a login with a name and a secret has ended.</summary>
+/// <summary>The result of authenticating with a user name and a secret.</summary>
 public enum LoginOutcome
 {
     Admitted,
     Refused,
 
-    /// <summary>The client's address has guessed too often, so it must not learn whether its secret is right.</summary>
+    /// <summary>The result is withheld, because the client's address has made too many failed attempts.</summary>
     Withheld,
 
     /// <summary>The listener has no users, so nothing was checked.</summary>

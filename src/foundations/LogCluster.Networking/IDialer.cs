@@ -4,12 +4,14 @@ using LogCluster.Protocol;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Opens connections to one kind of listener, with the handshake and the login that it requires. A network by itself is the dialer of
-/// plain listeners. Thread-safe.
+/// Opens connections to one kind of listener, with the required TLS handshake and authentication. For plaintext listeners, the network
+/// itself is the dialer. Thread-safe.
 /// </summary>
 public interface IDialer
 {
-    /// <summary><see cref="BrokerClient"/> runs this login before its first request; null for a listener without SASL.</summary>
+    /// <summary>
+    /// The authentication that <see cref="BrokerClient"/> performs before its first request; null for a listener without SASL.
+    /// </summary>
     ILogin? Login => null;
 
     /// <summary>Opens a connection. Throws <see cref="IOException"/>, also when cancelled: see <see cref="ConnectFailures"/>.</summary>
@@ -19,8 +21,7 @@ public interface IDialer
     Task GiveWayAsync() => Task.CompletedTask;
 
     /// <summary>
-    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this
-    /// call has returned, or on another thread.
+    /// Runs network-bound work on the event loop, which avoids a thread switch per frame. The work never starts inline in this call.
     /// </summary>
     async Task RunOnLoopAsync(Func<Task> work)
     {
@@ -29,7 +30,7 @@ public interface IDialer
     }
 }
 
-/// <summary>The client's side of a login. Thread-safe.</summary>
+/// <summary>Performs the client side of SASL authentication. Thread-safe.</summary>
 public interface ILogin
 {
     /// <summary>
@@ -50,16 +51,18 @@ public interface ILoginCalls
 }
 
 /// <summary>One side of a TLS handshake.</summary>
-/// <param name="RunAsync">Throws <see cref="IOException"/>.</param>
+/// <param name="RunAsync">Performs the handshake on a stream. Throws <see cref="IOException"/> on failure.</param>
 public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync)
 {
-    /// <summary>After the handshake of a client: true if the server may still refuse its certificate, or the lack of one.</summary>
+    /// <summary>
+    /// Returns whether the server may still reject this client's certificate, or its absence, after the client has completed the handshake.
+    /// </summary>
     public Func<bool> IsUndecided { get; init; } = () => false;
 }
 
-/// <summary>A handshake or authentication was refused, by either side. The message says why, and has no secret in it.</summary>
+/// <summary>Thrown when either side rejects a handshake or authentication. The message gives the reason and contains no secrets.</summary>
 public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause)
 {
-    /// <summary>For a wrong password: the name that the client gave, and whether such a user exists.</summary>
+    /// <summary>The user name of a failed password attempt, and whether that user exists; null for other failures.</summary>
     public (string User, bool IsKnown)? Guess { get; init; }
 }

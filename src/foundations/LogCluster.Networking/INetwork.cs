@@ -4,9 +4,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking;
 
-/// <summary>
-/// The seam to other machines, which carries frames instead of bytes: <c>TcpNetwork</c>, or the network of the simulator.
-/// </summary>
+/// <summary>Abstracts frame-based communication with other machines. <c>TcpNetwork</c> and the simulated network implement it.</summary>
 public interface INetwork : IDialer
 {
     /// <summary>Returns a view of this network whose received frames acquire their memory from this budget.</summary>
@@ -17,7 +15,7 @@ public interface INetwork : IDialer
     /// </summary>
     INetwork ForControllers() => this;
 
-    /// <summary>Runs work where the connections of this network run. Without an event loop that is the caller's context.</summary>
+    /// <summary>The synchronization context of this network's event loop, or the caller's context if there is no event loop.</summary>
     SynchronizationContext LoopContext => SynchronizationContext.Current ?? new();
 
     /// <summary>
@@ -34,8 +32,8 @@ public interface INetwork : IDialer
     IFrameListener Listen(PeerAddress address);
 
     /// <summary>
-    /// The addresses of a host, spelled as in <see cref="IFrameChannel.Remote"/>; none if it is unknown, or the caller stops waiting. Once
-    /// a host has addresses, connections to it no longer wait for a slow name server.
+    /// Resolves a host to addresses in the format of <see cref="IFrameChannel.Remote"/>. The list is empty for an unknown host or on
+    /// cancellation. Once a host is resolved, connections to it no longer wait for slow DNS.
     /// </summary>
     Task<IReadOnlyList<string>> AddressesOfAsync(string host, CancellationToken cancellation) =>
         Task.FromResult<IReadOnlyList<string>>([host]);
@@ -47,7 +45,7 @@ public interface IFrameListener : IDisposable
     /// <summary>The actual address, with the assigned port if 0 was requested.</summary>
     PeerAddress Address { get; }
 
-    /// <summary>The next connection; null when the listener was disposed.</summary>
+    /// <summary>Accepts the next connection. Returns null once the listener is disposed.</summary>
     ValueTask<IFrameChannel?> AcceptAsync();
 }
 
@@ -65,10 +63,10 @@ public interface IFrameChannel : IDisposable
     /// <summary>The progress of the frame that is arriving. It can be read from any thread, and may be slightly outdated.</summary>
     IncomingFrame Incoming { get; }
 
-    /// <summary>The sent bytes of all frames. Can be read from any thread.</summary>
+    /// <summary>The total number of bytes sent on this channel. Can be read from any thread.</summary>
     long SentBytes { get; }
 
-    /// <summary>True when the peer has closed the connection, also while frames of it are unread. Can be read from any thread.</summary>
+    /// <summary>Whether the peer has closed the connection, even if unread frames remain. Can be read from any thread.</summary>
     bool HasPeerClosed { get; }
 
     /// <summary>Whether received bytes are waiting to be read; false if unknown. Call it between frames, from the receiver.</summary>
@@ -83,7 +81,10 @@ public interface IFrameChannel : IDisposable
     /// <summary>The verified certificate of the peer. Null without TLS, and if the peer has shown none.</summary>
     PeerCertificate? Certificate => null;
 
-    /// <summary>Limits the next frames, until a call with null. A network that gets its frames whole has no memory to protect.</summary>
+    /// <summary>
+    /// Applies size and memory limits to later frames; null removes the limits. Networks that receive whole frames have no buffering to
+    /// limit, and ignore this call.
+    /// </summary>
     void Restrict(FrameRestriction? restriction) { }
 
     /// <summary>
@@ -92,8 +93,8 @@ public interface IFrameChannel : IDisposable
     void Overdraw(bool isAllowed) { }
 
     /// <summary>
-    /// Reads a <see cref="ProxyHeader"/> before TLS and frames, whose client becomes <see cref="Remote"/>. Throws
-    /// <see cref="IOException"/>.
+    /// Reads a <see cref="ProxyHeader"/> and sets <see cref="Remote"/> to the client address in it. Call it before TLS and the first frame.
+    /// Throws <see cref="IOException"/>.
     /// </summary>
     Task ReceiveProxyHeaderAsync() => throw new InvalidFrameException("this network does not support the PROXY protocol");
 
@@ -107,10 +108,10 @@ public interface IFrameChannel : IDisposable
     ValueTask<PooledBuffer?> ReceiveAsync();
 
     /// <summary>
-    /// Completes a frame by its framing, and sends it. Takes ownership and disposes the frame after the last byte. Throws
+    /// Finalizes a frame according to its framing, and sends it. Takes ownership and disposes the frame after the last byte. Throws
     /// <see cref="IOException"/> when the connection breaks.
     /// </summary>
-    /// <param name="hasMore">The caller sends another frame right away, so this one may wait and leave with it.</param>
+    /// <param name="hasMore">Whether another frame follows immediately, so that both may be sent together.</param>
     ValueTask SendAsync(WireWriter frame, bool hasMore = false);
 }
 
@@ -123,7 +124,7 @@ public interface IFrameChannel : IDisposable
 public readonly record struct IncomingFrame(int HeldBytes, int ReceivedBytes);
 
 /// <summary>The limits for frames of a peer that has not authenticated.</summary>
-/// <param name="Budget">For all but small frames, so that strangers cannot take the memory of clients.</param>
+/// <param name="Budget">A separate budget for all but small frames, so that unauthenticated peers cannot exhaust client memory.</param>
 public sealed record FrameRestriction(int BytesMax, MemoryBudget Budget);
 
 /// <summary>The subject and the validity period of a verified certificate.</summary>

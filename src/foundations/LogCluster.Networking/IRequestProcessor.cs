@@ -3,7 +3,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking;
 
-/// <summary>The protocol of a server: it cuts frames and handles them. For Kafka's protocol this is the API table.</summary>
+/// <summary>Defines a server's framing and handles its requests. For the Kafka protocol, the API table implements this interface.</summary>
 public interface IRequestProcessor
 {
     Framing Framing => Framing.Kafka;
@@ -12,14 +12,14 @@ public interface IRequestProcessor
     ValueTask ReadyAsync() => default;
 
     /// <summary>
-    /// Whether this request comes from another node of the cluster. Asked for the first one of a connection beyond the limits.
+    /// Returns whether a request comes from another cluster node. Called for the first request of a connection that exceeds the limits.
     /// </summary>
     bool IsFromNode(PooledBuffer frame, Connection connection) => false;
 
-    /// <summary>Whether a peer sends this request before authentication, so that it cannot show yet whether the peer is a node.</summary>
+    /// <summary>Returns whether this request type precedes authentication, and therefore cannot identify the peer as a node.</summary>
     bool PrecedesLogin(PooledBuffer frame) => false;
 
-    /// <summary>Whether this request still runs when its peer has closed a connection that a quota has muted.</summary>
+    /// <summary>Returns whether a request must still run if the peer disconnects while the connection is throttled.</summary>
     bool OutlastsClose(PooledBuffer frame) => false;
 
     /// <summary>

@@ -3,8 +3,8 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A protocol in which both sides send when they like, such as AMQP. Its frames get no responses: a session pushes all that it sends. So
-/// the connection continues reading while its peer does not read, is muted or is silent, and the session must bound these itself.
+/// A protocol, such as AMQP, in which either side may send at any time. The session pushes all outgoing frames instead of returning
+/// responses. The connection keeps reading even if the peer is stalled, throttled or idle, so the session must enforce those limits itself.
 /// </summary>
 public interface ISessionProtocol
 {
@@ -21,8 +21,8 @@ public interface ISessionProtocol
 public interface IFrameSession
 {
     /// <summary>
-    /// Handles a frame, whose bytes are valid until this completes. Only then is the next one read. An <see cref="IOException"/> ends the
-    /// connection, after the frames that were pushed.
+    /// Handles one frame. The bytes stay valid, and no further frame is read, until the task completes. An <see cref="IOException"/> closes
+    /// the connection after the pushed frames are sent.
     /// </summary>
     ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame);
 

@@ -11,7 +11,7 @@ namespace LogCluster.Networking;
 /// </summary>
 public sealed class InnerConnection : IFrameChannel, IRequestProcessor
 {
-    /// <summary>The name of its listener, which no configured one can have.</summary>
+    /// <summary>The listener name of socketless connections. No configured listener can have this name.</summary>
     private const string Listener = "";
 
     private readonly TaskCompletionSource<PooledBuffer?> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -27,17 +27,19 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     private readonly AsyncLock _connecting = new();
     private volatile BrokerClient? _client;
 
-    /// <summary>Ends attempts to connect. A machine that vanished does not refuse a connection, so they may take seconds.</summary>
+    /// <summary>Cancels connection attempts, which can take seconds if the host is unreachable.</summary>
     private CancellationTokenSource _attempt = new();
     private PeerAddress _address;
     private volatile bool _isDisposed;
     private long _closedByPeerAt = Never;
     private long _deniedSince = Never;
 
-    /// <summary>Called when the connection broke, from any thread. The next request opens another.</summary>
+    /// <summary>Called on any thread when the connection fails. The next request reconnects.</summary>
     public Action? Broken { get; set; }
 
-    /// <summary>True if the peer has closed the connection within this time, and has accepted no other since.</summary>
+    /// <summary>
+    /// Returns whether the peer closed the connection within the given period and has not accepted a new connection since.
+    /// </summary>
     public bool HasPeerClosedWithin(TimeSpan period) =>
         Volatile.Read(ref _closedByPeerAt) is not Never and var closedAt && time.GetElapsedTime(closedAt) < period;
 
@@ -140,8 +142,8 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     }
 
     /// <summary>
-    /// Notes whether the peer has denied the role for which it was called. If it keeps doing so, its name may have led to another node, as
-    /// when pods swap addresses. The connection is then closed, so that the next one looks the name up again.
+    /// Records whether the peer denied having the expected role, such as leader. Persistent denials close the connection to force a new DNS
+    /// lookup. The address may now belong to another node, as when pods swap addresses.
     /// </summary>
     public void NoteRole(bool isDenied)
     {

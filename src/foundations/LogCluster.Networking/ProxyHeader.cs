@@ -6,8 +6,8 @@ using System.Text;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// The first bytes from a load balancer, which name its client: versions 1 and 2 of HAProxy's PROXY protocol. Pure. Other bytes cause an
-/// <see cref="InvalidFrameException"/>.
+/// Parses HAProxy PROXY protocol headers, versions 1 and 2, in which a load balancer reports the client address. Pure. Throws
+/// <see cref="InvalidFrameException"/> for an invalid header.
 /// </summary>
 public static class ProxyHeader
 {
@@ -19,7 +19,7 @@ public static class ProxyHeader
 
     private const int LineBytesMax = 107;
 
-    /// <summary>The signature of version 2, a command, a family of addresses, and the length of the rest.</summary>
+    /// <summary>The size of the fixed part of a version 2 header: signature, command, address family and remaining length.</summary>
     private const int FixedBytes = 16;
 
     private const byte LocalCommand = 0x20;
@@ -29,10 +29,10 @@ public static class ProxyHeader
 
     private static ReadOnlySpan<byte> Signature => "\r\n\r\n\0\r\nQUIT\n"u8;
 
-    /// <summary>Whether the first four bytes are those of either version.</summary>
+    /// <summary>Returns whether the first four bytes start a version 1 or version 2 PROXY header.</summary>
     public static bool Begins(ReadOnlySpan<byte> bytes) => IsLine(bytes) || bytes.StartsWith(Signature[..PrefixBytes]);
 
-    /// <summary>How many more bytes surely belong to a header that begins like this; 0 when it is complete.</summary>
+    /// <summary>Returns the minimum number of bytes still required to complete a partial header; 0 if it is complete.</summary>
     public static int MissingBytes(ReadOnlySpan<byte> begun)
     {
         if (begun.Length < PrefixBytes)
@@ -50,7 +50,7 @@ public static class ProxyHeader
     }
 
     /// <summary>
-    /// The client in a complete header; null if the load balancer speaks for itself, or its client has no address of TCP.
+    /// Parses the client address from a complete header. Returns null for the load balancer's own connections and for non-TCP clients.
     /// </summary>
     public static IPEndPoint? ClientOf(ReadOnlySpan<byte> header) =>
         IsLine(header)

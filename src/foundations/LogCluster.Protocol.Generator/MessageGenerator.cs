@@ -8,8 +8,8 @@ using Microsoft.CodeAnalysis.Text;
 namespace LogCluster.Protocol.Generator;
 
 /// <summary>
-/// Generates the message classes from all .kmsg files. Each file is a node of the pipeline, and its model compares by value. Therefore a
-/// change of one schema only runs the emitter for that schema, and moved lines run nothing.
+/// Generates the message classes from all .kmsg files. Each file is a separate incremental pipeline input, whose model compares by value.
+/// Editing a schema regenerates only that schema, and changing only line positions regenerates nothing.
 /// </summary>
 [Generator(LanguageNames.CSharp)]
 public sealed class MessageGenerator : IIncrementalGenerator

@@ -21,7 +21,7 @@ public sealed class SettingsGenerator : IIncrementalGenerator
         ("group", "class GroupConfig"),
     ];
 
-    /// <summary>These keys have properties that are written by hand, because another key can stand in for them.</summary>
+    /// <summary>The settings whose properties are handwritten, because an alternative key can supply their value.</summary>
     private static readonly string[] WrittenByHand = ["node.id", "segment.bytes"];
 
     public void Initialize(IncrementalGeneratorInitializationContext context)

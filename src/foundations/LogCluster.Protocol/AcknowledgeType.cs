@@ -1,6 +1,6 @@
 namespace LogCluster.Protocol;
 
-/// <summary>The status of a share consumer on a record, with the numbers of KIP-932 and KIP-1222.</summary>
+/// <summary>How a share consumer acknowledges a record, numbered as in KIP-932 and KIP-1222.</summary>
 public enum AcknowledgeType : sbyte
 {
     /// <summary>The member found no record at this offset.</summary>

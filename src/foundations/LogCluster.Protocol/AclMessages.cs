@@ -2,7 +2,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Protocol;
 
-/// <summary>Converts ACLs and their filters from and to the parts of messages (KIP-140). It validates nothing.</summary>
+/// <summary>Converts ACLs and ACL filters to and from their protocol structures (KIP-140), without validation.</summary>
 public static class AclMessages
 {
     public static Acl ToAcl(this CreateAclsRequest.AclCreation part) =>

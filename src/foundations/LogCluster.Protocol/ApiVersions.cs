@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Protocol;
 
-/// <summary>The table of APIs. Static and immutable, safe from any thread.</summary>
+/// <summary>The table of Kafka APIs and their supported versions. Static and immutable, safe from any thread.</summary>
 public static partial class ApiVersions
 {
     /// <summary>Finds an API by its key; null for a key without a schema.</summary>
@@ -31,7 +31,7 @@ public static partial class ApiVersions
 /// <summary>The properties of one API. Immutable.</summary>
 public sealed record ApiInfo(ApiKey Key, string Name)
 {
-    /// <summary>The first flexible version of an API without any.</summary>
+    /// <summary>The sentinel used as the first flexible version of an API that has no flexible versions.</summary>
     public const short NeverFlexible = short.MaxValue;
 
     public required short LowestVersion { get; init; }

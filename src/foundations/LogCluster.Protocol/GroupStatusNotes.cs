@@ -17,7 +17,7 @@ public static class GroupStatusNotes
         };
 
     /// <summary>Converts a group status from its wire form.</summary>
-    /// <param name="group">The name and the members, which the note does not repeat.</param>
+    /// <param name="group">Supplies the group name and members, which the wire form omits.</param>
     public static GroupStatus ToStatus(this GroupNotes.Judgement note, GroupSample group)
     {
         var partitions = note.Partitions.ConvertAll(StatusOf);

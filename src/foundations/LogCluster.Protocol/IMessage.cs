@@ -9,8 +9,8 @@ namespace LogCluster.Protocol;
 public interface IMessage
 {
     /// <summary>
-    /// Writes the body in <paramref name="version"/>. An unknown version, a null that the version does not allow, and a field that it lacks
-    /// and that is not ignorable are programming errors.
+    /// Writes the message body in <paramref name="version"/>. Passing an unknown version or a disallowed null is a programming error. So is
+    /// setting a non-ignorable field that the version lacks.
     /// </summary>
     void Write(WireWriter writer, short version);
 }
@@ -44,7 +44,7 @@ public interface IRequest<TSelf, TResponse> : IRequest, IMessage<TSelf>
 {
     static abstract ApiKey Key { get; }
 
-    /// <summary>A request with the same fields, which shares its lists and bytes with this one.</summary>
+    /// <summary>Returns a copy of this request that shares its lists and byte buffers.</summary>
     TSelf ShallowCopy();
 }
 

@@ -4,7 +4,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Protocol;
 
-/// <summary>Checks for generated code that writes messages. A violation is a defect of the code that filled in the message.</summary>
+/// <summary>Assertions used by generated message writers. A violation indicates a bug in the code that populated the message.</summary>
 internal static class MessageRules
 {
     [DoesNotReturn]
@@ -48,7 +48,7 @@ internal static class MessageRules
 /// <summary>Writes unknown tags between the known ones, in the ascending order that KIP-482 requires.</summary>
 internal static class TaggedFields
 {
-    /// <summary>Writes the whole section of a type without known tagged fields.</summary>
+    /// <summary>Writes the tagged field section for a type whose schema declares no tags.</summary>
     public static void Write(WireWriter writer, List<UnknownTag>? tags)
     {
         writer.WriteUnsignedVarint((uint)(tags?.Count ?? 0));

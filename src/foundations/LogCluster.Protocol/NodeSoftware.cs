@@ -3,8 +3,8 @@ using LogCluster.Rules;
 
 namespace LogCluster.Protocol;
 
-/// <summary>The program that a node runs, as its response to ApiVersions shows. Immutable.</summary>
-/// <param name="Version">Of Kafka only the first two numbers, and null for a release that is newer than this binary knows.</param>
+/// <summary>The software that a node runs, as detected from its ApiVersions response. Immutable.</summary>
+/// <param name="Version">The release. For Kafka, only the major and minor numbers; null if the release is too new to recognize.</param>
 public sealed record NodeSoftware(bool IsKafka, string? Version)
 {
     /// <summary>The first version of ApiVersions that lists all features. Kafka has it from 3.9 on.</summary>
@@ -12,7 +12,7 @@ public sealed record NodeSoftware(bool IsKafka, string? Version)
 
     public string Name => IsKafka ? "Kafka" : "LogCluster";
 
-    /// <summary>A request that every node of either binary serves without a permission and without a line in its log.</summary>
+    /// <summary>Creates an ApiVersions request that both Kafka and LogCluster nodes serve without authorization or logging.</summary>
     public static ApiVersionsRequest NewRequest() =>
         new()
         {
@@ -21,7 +21,7 @@ public sealed record NodeSoftware(bool IsKafka, string? Version)
             WantsProgram = true,
         };
 
-    /// <summary>Reads the response to <see cref="NewRequest"/>. Null if it has an error.</summary>
+    /// <summary>Identifies a node's software from its response to <see cref="NewRequest"/>. Returns null for an error response.</summary>
     public static NodeSoftware? Of(ApiVersionsResponse response)
     {
         if (response.ErrorCode != ErrorCode.None)

@@ -3,8 +3,8 @@ using System.IO.Compression;
 namespace LogCluster.Protocol;
 
 /// <summary>
-/// A set of offsets in chunks of one bit per offset. A selector that takes every other message would need a range for each. Only changed
-/// chunks are compressed again for a state write. Not thread-safe.
+/// A set of offsets, stored in bitmap chunks. Ranges would be inefficient when a selector consumes every other message. A state write
+/// recompresses only the changed chunks. Not thread-safe.
 /// </summary>
 public sealed class OffsetBitmap
 {
@@ -62,7 +62,7 @@ public sealed class OffsetBitmap
         chunk.Compressed = null;
     }
 
-    /// <summary>Forgets the chunks that have only offsets below this one, and returns the stored form of the others.</summary>
+    /// <summary>Discards the chunks entirely below an offset, and returns the remaining chunks in stored form.</summary>
     public List<DeclaredNotes.BitmapChunk> StoreFrom(long offset)
     {
         var stored = new List<DeclaredNotes.BitmapChunk>();

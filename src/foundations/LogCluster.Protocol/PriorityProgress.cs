@@ -1,11 +1,11 @@
 namespace LogCluster.Protocol;
 
-/// <summary>Reads from the stored state of a queue with priorities which records are done. Immutable.</summary>
+/// <summary>Determines from a priority queue's stored state which records are acknowledged or discarded. Immutable.</summary>
 public sealed class PriorityProgress
 {
     private readonly List<long> _cursors;
 
-    /// <summary>The records below their cursors that are not done, in ascending order.</summary>
+    /// <summary>The offsets of unacknowledged records below their priority's cursor, in ascending order.</summary>
     private readonly long[] _open;
     private readonly OffsetBitmap _doneAhead;
 
@@ -16,7 +16,7 @@ public sealed class PriorityProgress
             new(notes.DoneAhead)
         );
 
-    /// <summary>Returns null for a queue without priorities.</summary>
+    /// <summary>Reads the progress from a queue's stored state. Returns null for a queue without priorities.</summary>
     public static PriorityProgress? Of(QueueNotes? notes) =>
         notes is { Declared.IsEmpty: false }
         && VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _) is { Cursors: [_, ..] } declared
@@ -26,7 +26,9 @@ public sealed class PriorityProgress
     public bool IsDone(long offset, int priority) =>
         _doneAhead.Contains(offset) || (offset < _cursors[Math.Min(priority, _cursors.Count - 1)] && Array.BinarySearch(_open, offset) < 0);
 
-    /// <summary>Returns a number that grows as records between these offsets are finished. It is not their count.</summary>
+    /// <summary>
+    /// Returns a progress measure that increases as records in the offset range are completed. The value is not a record count.
+    /// </summary>
     public long MeasureWithin(long firstOffset, long endOffset) =>
         _cursors.Sum(cursor => Math.Max(0, Math.Min(cursor, endOffset) - firstOffset))
         - (OpenCountBelow(endOffset) - OpenCountBelow(firstOffset))

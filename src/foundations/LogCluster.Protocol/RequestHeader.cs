@@ -5,8 +5,8 @@ namespace LogCluster.Protocol;
 public sealed partial class RequestHeader
 {
     /// <summary>
-    /// Reads the header, whose own version follows from the API key and the request's version in it. Fails for an unknown key, as its
-    /// header version is unknown too. The request's version may be unsupported.
+    /// Reads a request header, deriving the header version from the API key and request version. Fails for an unknown API key, but accepts
+    /// an unsupported request version.
     /// </summary>
     public static RequestHeader Read(ref WireReader reader)
     {

@@ -3,14 +3,14 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol;
 
 /// <summary>
-/// Messages that follow their own version (int16): keys of control records, transaction markers, and the consumers' data in the opaque
-/// fields of the classic group protocol.
+/// Encodes and decodes messages that start with an int16 version. These include control record keys, transaction markers and consumer data
+/// in the classic group protocol.
 /// </summary>
 public static class VersionPrefix
 {
     /// <summary>
-    /// The default entry limit. A message inside a bytes field escapes the limit of its request, and needs many times its size when it is
-    /// decoded. The state of the largest queue fits.
+    /// The default entry limit, which fits the largest queue state. Messages nested in a bytes field bypass their request's limit, and
+    /// expand greatly when decoded.
     /// </summary>
     public const int EntriesMax = 4 * WireLimits.ArrayElementsMax;
 
@@ -22,8 +22,8 @@ public static class VersionPrefix
     }
 
     /// <summary>
-    /// Reads a newer version as the newest known one, as these formats only grow at the end. To refuse the additional bytes, call
-    /// <see cref="WireReader.ExpectEnd"/>.
+    /// Reads a version-prefixed message. Unknown newer versions are read as the latest known version, because these formats only append
+    /// fields. To refuse the additional bytes, call <see cref="WireReader.ExpectEnd"/>.
     /// </summary>
     public static T Read<T>(ref WireReader reader, out short version)
         where T : IMessage<T>
@@ -32,7 +32,7 @@ public static class VersionPrefix
         return T.Read(ref reader, Math.Min(version, T.HighestVersion));
     }
 
-    /// <summary>Encodes a message behind its version. Null gives no bytes.</summary>
+    /// <summary>Encodes a message with a version prefix. Returns an empty array for null.</summary>
     public static byte[] Encode<T>(T? message, short version = 0)
         where T : class, IMessage
     {
@@ -44,12 +44,12 @@ public static class VersionPrefix
     }
 
     /// <summary>
-    /// Decodes a message that begins with its version. Null without bytes, or if they cannot be read. Fields of bytes are slices of them.
+    /// Decodes a version-prefixed message. Returns null for empty or malformed input. Byte fields in the result are slices of the input.
     /// </summary>
     public static T? Decode<T>(ReadOnlyMemory<byte> bytes)
         where T : class, IMessage<T> => Decode<T>(bytes, EntriesMax);
 
-    /// <summary>Decodes a message with another entry limit.</summary>
+    /// <summary>Decodes a version-prefixed message with a custom entry limit.</summary>
     public static T? Decode<T>(ReadOnlyMemory<byte> bytes, int entriesMax)
         where T : class, IMessage<T>
     {

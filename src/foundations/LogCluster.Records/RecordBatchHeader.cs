@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Records;
 
 /// <summary>
-/// The 61 bytes before the records of a batch, as numbers. A plain value that refers to no buffer, so it can be kept and used across
-/// awaits. Only sizes and magic are checked: counts and deltas may be wrong until a validator has checked them.
+/// The decoded 61-byte header of a record batch. A plain value that refers to no buffer, so it can be kept and used across awaits. Only
+/// sizes and magic are checked: counts and deltas may be wrong until a validator has checked them.
 /// </summary>
 public readonly struct RecordBatchHeader
 {
@@ -112,7 +112,7 @@ public readonly struct RecordBatchHeader
     }
 }
 
-/// <summary>The kind of bytes at the place where a record batch should start.</summary>
+/// <summary>The result of reading a record batch or its header.</summary>
 public enum BatchReadStatus
 {
     /// <summary>The requested header or batch is complete and its sizes are valid. The checksum was not checked.</summary>
@@ -150,7 +150,7 @@ public static class ProducerSequence
 {
     public static int Add(int sequence, int count) => (int)(((long)sequence + count) & int.MaxValue);
 
-    /// <summary>Compares two sequence numbers, which have 31 bits and wrap around.</summary>
+    /// <summary>Returns whether <c>sequence</c> is later than <c>other</c>, allowing for 31-bit wraparound.</summary>
     public static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
 
     public static int Next(int sequence) => Add(sequence, 1);

@@ -19,16 +19,21 @@ public static class RecordBatchLayout
     public const int BaseSequenceAt = 53;
     public const int RecordCountAt = 57;
 
-    /// <summary>The records start here, compressed as a whole or not at all.</summary>
+    /// <summary>The size of the batch header. The records follow it, and are compressed together if a codec is set.</summary>
     public const int HeaderSizeBytes = 61;
 
     /// <summary>The bytes that the BatchLength field does not count.</summary>
     public const int LogOverheadBytes = BatchLengthAt + sizeof(int);
 
-    /// <summary>The checksum covers everything from here to the end, but neither base offset nor leader epoch.</summary>
+    /// <summary>
+    /// The position at which the checksummed range starts. The range extends to the batch's end, and excludes the base offset and leader
+    /// epoch.
+    /// </summary>
     public const int CrcCoveredFrom = AttributesAt;
 
-    /// <summary>The smallest BatchLength of any magic, that of a magic 0 record. A smaller one means damage.</summary>
+    /// <summary>
+    /// The smallest valid BatchLength in any format, which is the size of a magic 0 record. Smaller values indicate corruption.
+    /// </summary>
     public const int BatchLengthMin = 14;
 
     public const sbyte CurrentMagic = 2;
@@ -70,7 +75,7 @@ public static class RecordBatchHeaderWriter
     public static void WriteCrc(Span<byte> batch) =>
         BinaryPrimitives.WriteUInt32BigEndian(batch[RecordBatchLayout.CrcAt..], Crc32C.Compute(batch[RecordBatchLayout.CrcCoveredFrom..]));
 
-    /// <summary>The attributes with another codec and timestamp type, and without unassigned bits.</summary>
+    /// <summary>Returns a header's attributes with the codec and timestamp type replaced, and unassigned bits cleared.</summary>
     public static short Attributes(in RecordBatchHeader header, CompressionCodec codec, TimestampType timestampType)
     {
         const int Kept = RecordBatchLayout.TransactionalFlag | RecordBatchLayout.ControlFlag | RecordBatchLayout.DeleteHorizonFlag;

@@ -3,23 +3,23 @@ using LogCluster.Core.Security;
 namespace LogCluster.Rules;
 
 /// <summary>Authorizes operations by the rules of Kafka's StandardAuthorizer (KIP-801). Pure and immutable.</summary>
-/// <param name="SuperUsers">No ACL applies to them.</param>
-/// <param name="AllowsWithoutAcl"><c>allow.everyone.if.no.acl.found</c></param>
+/// <param name="SuperUsers">The principals that bypass all ACLs.</param>
+/// <param name="AllowsWithoutAcl"><c>allow.everyone.if.no.acl.found</c>: whether resources without ACLs are open to everyone.</param>
 public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool AllowsWithoutAcl)
 {
-    /// <summary>The value of <c>authorizer.class.name</c> that turns it on.</summary>
+    /// <summary>The <c>authorizer.class.name</c> value that enables ACL authorization.</summary>
     public const string ClassName = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-    /// <summary>Added to a prefix, it gives a name that no longer pattern covers.</summary>
+    /// <summary>A suffix that turns a prefix into a sample resource name that no more specific ACL matches.</summary>
     private const string Unnamed = "\0";
 
     /// <summary>Whether the AMQP administrator tag also grants cluster permissions (<c>amqp.administrator.manages.cluster</c>).</summary>
     public bool AdministratorTagManagesCluster { get; init; }
 
-    /// <summary>Whether this policy decides for a user whose administrator tag grants everything that no ACL denies.</summary>
+    /// <summary>Whether this policy applies to a user with the administrator tag, who is allowed everything that no ACL denies.</summary>
     public bool IsForAdministrator { get; init; }
 
-    /// <summary>Reads <c>super.users</c>: principals between semicolons. Null if one of them has no type.</summary>
+    /// <summary>Parses the semicolon-separated principals of <c>super.users</c>. Returns null if any principal lacks a type.</summary>
     public static IReadOnlySet<Principal>? TryParseUsers(string text)
     {
         var users = text.Split(';', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
@@ -29,7 +29,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     }
 
     /// <summary>Decides whether a caller may perform an operation on a resource, and gives the reason.</summary>
-    /// <param name="acls">Null until they are loaded.</param>
+    /// <param name="acls">The cluster's ACLs; null if they are not loaded yet.</param>
     public AccessDecision Decide(AclSet? acls, Caller caller, AclOperation operation, Resource resource)
     {
         if (SuperUsers.Contains(caller.Principal))
@@ -45,7 +45,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
             : new(false, "no ACL allows it");
     }
 
-    /// <summary>Whether the caller may do this to at least one resource of the type, existing or not (KIP-679).</summary>
+    /// <summary>Returns whether the caller may perform the operation on any resource of this type, existing or not (KIP-679).</summary>
     public bool AllowsAny(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
@@ -56,7 +56,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     public static IEnumerable<string> SamplesFor(AclSet? acls, Caller caller, ResourceType type, string prefix) =>
         SamplesOf(acls?.Of(caller, type)).Prepend(prefix + Unnamed);
 
-    /// <summary>Whether the caller may do this to every resource of the type. It takes a lookup for each ACL.</summary>
+    /// <summary>Returns whether the caller may perform the operation on every resource of this type. Costs one lookup per ACL.</summary>
     public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
@@ -76,6 +76,6 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
 /// <param name="Rule">The ACL that decides, if one does.</param>
 public readonly record struct AccessDecision(bool IsAllowed, string Reason, Acl? Rule = null)
 {
-    /// <summary>The reason with its rule.</summary>
+    /// <summary>The reason for the decision, followed by the deciding ACL if there is one.</summary>
     public string Explanation => Rule is null ? Reason : $"{Reason}: {Rule}";
 }

@@ -5,8 +5,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// ACLs, indexed by caller and resource. A lookup meets only rules that name both, and allocates only if some rule names a network.
-/// Immutable.
+/// A set of ACLs, indexed by caller and resource. A lookup visits only the rules that match both, and allocates only if a rule uses a CIDR
+/// range. Immutable.
 /// </summary>
 public sealed class AclSet
 {
@@ -25,7 +25,7 @@ public sealed class AclSet
         Amqp.Add(ofAmqp);
     }
 
-    /// <summary>Only the rules with <see cref="AmqpAclNames"/>; null without any.</summary>
+    /// <summary>The subset of ACLs that use <see cref="AmqpAclNames"/>; null if there are none.</summary>
     public AclSet? Amqp { get; }
 
     private void Add(IEnumerable<Acl> acls)
@@ -42,7 +42,7 @@ public sealed class AclSet
         }
     }
 
-    /// <summary>The rule that decides: one that denies, or else one that allows. Null if none applies.</summary>
+    /// <summary>Finds the ACL that decides an operation, preferring deny over allow. Returns null if no ACL applies.</summary>
     public Acl? Find(Caller caller, AclOperation operation, Resource resource)
     {
         Acl? found = null;
@@ -72,7 +72,7 @@ public sealed class AclSet
             .SelectMany(form => _bySubject.GetValueOrDefault(Subject.Of(caller, type, form))?.All ?? [])
             .Concat(OfNetworks(caller, type).SelectMany(patterns => patterns.All));
 
-    /// <summary>The network of a host in CIDR notation, such as <c>10.0.0.0/8</c> (Kafka 4.4); null for any other text.</summary>
+    /// <summary>Parses an ACL host in CIDR notation, such as <c>10.0.0.0/8</c> (Kafka 4.4). Returns null for other text.</summary>
     public static IPNetwork? NetworkOf(string host) => IPNetwork.TryParse(host, out var network) ? network : null;
 
     private IEnumerable<Patterns> OfNetworks(Caller caller, ResourceType type)

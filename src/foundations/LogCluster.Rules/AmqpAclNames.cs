@@ -17,8 +17,9 @@ public static class AmqpAclNames
     public const string DelayExchange = "amq.delay";
 
     /// <summary>
-    /// Returns whether a prefix covers the <see cref="DelayExchange"/>, its topics or its group only incidentally, as <c>amq.</c> does.
-    /// Such an ACL allows nothing there. The prefix of the whole virtual host does, and so does one that names the exchange.
+    /// Returns whether an ACL prefix, such as <c>amq.</c>, matches only part of the <see cref="DelayExchange"/> name. Such an ACL grants no
+    /// access to that exchange, its topics or its group. Access requires the virtual host's prefix, or a prefix containing the full
+    /// exchange name.
     /// </summary>
     internal static bool IsIncidentalPrefix(string name, int prefixLength) =>
         name.IndexOf(DelayExchange, StringComparison.Ordinal) is >= 0 and var start
@@ -35,7 +36,9 @@ public static class AmqpAclNames
     /// <summary>Returns the ACL name of a queue or exchange. An empty name yields the virtual host's unique prefix.</summary>
     public static string Of(string virtualHost, string name = "") => $"{Start}{Escape(virtualHost)}:{name}";
 
-    /// <summary>Returns whether an ACL marks a permission or a tag in the unsupported format of an unfinalized 0.11.0.</summary>
+    /// <summary>
+    /// Returns whether an ACL stores an AMQP permission or tag in the unsupported format of a 0.11.0 cluster that was never finalized.
+    /// </summary>
     public static bool IsUnconvertedPermission(Acl acl) =>
         Includes(acl)
         && acl is { Permission: PermissionType.Allow, Operation: AclOperation.Describe, Pattern: PatternType.Literal }

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace LogCluster.Rules;
 
 /// <summary>The value of <c>exchange.source</c>: a topic, and a range of offsets for each of its partitions. Immutable.</summary>
-/// <param name="Ranges">Each without its end.</param>
+/// <param name="Ranges">The offset range of each partition, with an exclusive end.</param>
 public sealed record ExchangeSource(string Topic, IReadOnlyList<(long From, long To)> Ranges)
 {
     public const string Key = "exchange.source";

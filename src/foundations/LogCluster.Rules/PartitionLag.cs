@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Rules;
 
-/// <summary>How far a group is behind in one partition: the rule that logctl, the HTTP pages and the metrics share. Immutable.</summary>
+/// <summary>A group's lag in one partition, calculated identically for logctl, the HTTP pages and metrics. Immutable.</summary>
 /// <param name="Committed">Null if the group has committed no offset there.</param>
 /// <param name="EndOffset">The high watermark; null if the leader does not respond.</param>
 /// <param name="Records">The number of unread offsets; null if the leader does not respond.</param>
@@ -12,7 +12,9 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
     /// <summary>The offset of the next record for the group; null if nothing is unread, or the lag is unknown.</summary>
     public long? FirstUnreadOffset => Records > 0 ? EndOffset - Records - DoneCount : null;
 
-    /// <summary>Subtracts the records above its start offset that a share group is done with.</summary>
+    /// <summary>
+    /// Returns the lag without the records that a share group has already acknowledged or discarded above its start offset.
+    /// </summary>
     public PartitionLag Without(long doneCount) =>
         doneCount > 0 && Records is { } records
             ? this with
@@ -30,7 +32,10 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
 
     private long DoneCount { get; init; }
 
-    /// <summary>The topics that a group reads, in order. Every partition of them counts, also one without a commit.</summary>
+    /// <summary>
+    /// Returns the sorted topics for which a group has commits or assignments. All their partitions count, including partitions without a
+    /// commit.
+    /// </summary>
     public static IEnumerable<string> TopicsOf(IEnumerable<TopicPartition> committed, IEnumerable<TopicPartition> assigned) =>
         committed.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
 
@@ -47,7 +52,10 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         return new(partition, committed, end, records, records == 0 ? 0 : null);
     }
 
-    /// <summary>The sum over the partitions with a commit; null if one lag is unknown, because a partial sum would look healthy.</summary>
+    /// <summary>
+    /// Sums the lag of the partitions with a committed offset. Returns null if any lag is unknown, because a partial sum could look
+    /// healthy.
+    /// </summary>
     public static long? TotalOf(IEnumerable<PartitionLag> lags) =>
         lags.Aggregate((long?)0, (sum, lag) => sum + (lag is { Committed: null, Records: not null } ? 0 : lag.Records));
 

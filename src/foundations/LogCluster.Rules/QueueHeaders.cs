@@ -6,26 +6,30 @@ namespace LogCluster.Rules;
 /// <summary>The record headers that nodes and tools agree on. Their values are UTF-8 text.</summary>
 public static class QueueHeaders
 {
-    /// <summary>Names the dead letter of a record that was sent back, as TOPIC:PARTITION:OFFSET.</summary>
+    /// <summary>The header of a redriven record that identifies its source dead letter, as TOPIC:PARTITION:OFFSET.</summary>
     public const string RedriveOf = "x-redrive-of";
 
     /// <summary>The header that an exchange adds to each delivered record; see <see cref="ExchangeHop"/>.</summary>
     public const string Origin = "x-exchange-origin";
 
     /// <summary>
-    /// Marks a record that one partition of an exchange has sent to another one. It has the time of the original's append.
+    /// The header that marks a record relayed between partitions of an exchange. Its value is the original record's append time.
     /// </summary>
     public const string Relay = "x-exchange-relay";
 
-    /// <summary>The header on the dead letter of an exchange that names the target that refused it, or the exchange itself.</summary>
+    /// <summary>
+    /// The header of an exchange's dead letter that names where delivery failed: the rejecting target, or the exchange itself.
+    /// </summary>
     public const string DeadTopic = "x-dead-letter-topic";
 
     public const string DeadReason = "x-dead-letter-reason";
 
-    /// <summary>Marks a dead letter whose record had no key. It has one only because its topic is compacted.</summary>
+    /// <summary>
+    /// The header that marks a dead letter whose original record had no key. A key was added because the dead-letter topic is compacted.
+    /// </summary>
     public const string DeadKeyless = "x-dead-letter-keyless";
 
-    /// <summary>The headers of a queue's dead letter begin with this (KIP-1191).</summary>
+    /// <summary>The prefix of the headers that a queue adds to dead letters (KIP-1191).</summary>
     public const string DeadLetterPrefix = "__dlq.errors.";
 
     public const string RoutingKey = "x-routing-key";
@@ -34,7 +38,7 @@ public static class QueueHeaders
     public const string DelayLevel = "x-delay-level";
     public const string Cron = "x-cron";
 
-    /// <summary>The due time of one occurrence of a schedule, in milliseconds since 1970.</summary>
+    /// <summary>The header that contains the due time of a cron occurrence, in Unix milliseconds.</summary>
     public const string CronTime = "x-cron-time";
 
     /// <summary>The header in which the exchange leader records the sender of a cron message.</summary>
@@ -44,13 +48,13 @@ public static class QueueHeaders
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";
 
-    /// <summary>The TTL of a record in a queue. Its readers compare bytes.</summary>
+    /// <summary>The header that sets a record's TTL in a queue. The name is in UTF-8, because readers compare raw bytes.</summary>
     public static ReadOnlySpan<byte> TtlMs => "x-ttl-ms"u8;
 
     /// <summary>True for the headers that tell an exchange when a message is due.</summary>
     public static bool IsTiming(string name) => name is DelayMs or DeliverAt or DelayLevel or Cron;
 
-    /// <summary>Returns whether a header records where the cluster or a redrive took a message from.</summary>
+    /// <summary>Returns whether a header is set by the cluster or a redrive to record a message's origin.</summary>
     public static bool IsSetByCluster(string name) =>
         name is RedriveOf or Origin or Relay or DeadTopic or DeadReason or DeadKeyless or CronAuthor
         || name.StartsWith(DeadLetterPrefix, StringComparison.Ordinal);

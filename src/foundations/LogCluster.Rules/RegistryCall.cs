@@ -5,8 +5,8 @@ using System.Text.Json.Nodes;
 
 namespace LogCluster.Rules;
 
-/// <summary>A call of Confluent's REST API for schemas, whether HTTP or Kafka's protocol carries it.</summary>
-/// <param name="Target">The path and the query, with their escapes.</param>
+/// <summary>A Confluent Schema Registry REST request, sent over HTTP or the Kafka protocol.</summary>
+/// <param name="Target">The URL-encoded path and query string.</param>
 public sealed record RegistryCall(string Method, string Target, ReadOnlyMemory<byte> Body = default)
 {
     public const string Topic = "_schemas";
@@ -20,12 +20,12 @@ public sealed record RegistryCall(string Method, string Target, ReadOnlyMemory<b
 
     private static readonly JsonSerializerOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <summary>Writes JSON with only the escapes that it needs.</summary>
+    /// <summary>Serializes JSON to UTF-8 with minimal escaping.</summary>
     public static byte[] BytesOf(JsonNode json) => Encoding.UTF8.GetBytes(json.ToJsonString(Plain));
 }
 
 /// <summary>The response to a <see cref="RegistryCall"/>.</summary>
-/// <param name="Status">That of HTTP; 0 from a node without a registry.</param>
+/// <param name="Status">The HTTP status code; 0 if the node has no schema registry.</param>
 public readonly record struct RegistryReply(int Status, ReadOnlyMemory<byte> Body)
 {
     public static RegistryReply TooLarge =>
@@ -35,7 +35,9 @@ public readonly record struct RegistryReply(int Status, ReadOnlyMemory<byte> Bod
 
     public static RegistryReply Of(JsonNode json) => new(200, RegistryCall.BytesOf(json));
 
-    /// <summary>The body that Confluent's clients expect of every failure. The status is the first three digits of the code.</summary>
+    /// <summary>
+    /// Creates an error response in the format that Confluent clients expect. The HTTP status is the first three digits of the error code.
+    /// </summary>
     public static RegistryReply Failure(RegistryError error, string message) =>
         new(
             (int)error < 1_000 ? (int)error : (int)error / 100,

@@ -3,9 +3,9 @@ using LogCluster.Core;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// Whether a node can stop safely now, by the rule that the node and logctl share. Reasons are temporary, and clear when replicas catch up
-/// or nodes return. A partition that requires all its replicas, or has only one, counts as an interruption instead. Otherwise, no node of
-/// such a cluster could ever restart. Immutable.
+/// The result of checking whether a node can stop safely, shared by the node and logctl. Blocking reasons are temporary, and clear when
+/// replicas catch up or nodes return. A partition with one replica, or that requires all replicas, is reported as an interruption instead.
+/// Otherwise it would block restarts forever. Immutable.
 /// </summary>
 /// <param name="Reasons">Why the node should continue running, a sentence each; empty if it may stop.</param>
 /// <param name="Interruptions">The parts of the cluster that stop working while the node is down, a sentence each.</param>
@@ -14,8 +14,8 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
     public bool IsSafe => Reasons.Count == 0;
 
     /// <summary>
-    /// True if no controller responds, or every other node that runs has announced its stop, too. If that lasts, the whole cluster stops,
-    /// and nodes that wait for each other wait in vain.
+    /// Whether no controller responds, or all other running nodes are also stopping. If this persists, the whole cluster is shutting down,
+    /// and waiting for other nodes is pointless.
     /// </summary>
     public bool IsClusterStopping { get; init; }
 
@@ -81,5 +81,5 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
 public readonly record struct PartitionAtStop(TopicPartition Id, int ReplicaCount, int OthersInSync, int MinInSync);
 
 /// <summary>A voter of the metadata quorum.</summary>
-/// <param name="KeepsUp">It has lately had the whole metadata log, and does not stop.</param>
+/// <param name="KeepsUp">Whether the voter was recently caught up with the metadata log and is not stopping.</param>
 public readonly record struct VoterAtStop(NodeId Id, bool KeepsUp);

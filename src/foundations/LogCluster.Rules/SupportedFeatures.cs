@@ -1,12 +1,12 @@
 namespace LogCluster.Rules;
 
-/// <summary>The levels of Kafka's features (KIP-584) at which a node of this release can work.</summary>
+/// <summary>The Kafka feature levels (KIP-584) that this release supports.</summary>
 public static class SupportedFeatures
 {
     public const short OldestMetadataVersion = 7;
     public const short NewestMetadataVersion = 33;
 
-    /// <summary>The names of the levels of metadata.version, from the oldest on. Each begins with its release of Kafka.</summary>
+    /// <summary>The names of the <c>metadata.version</c> levels, oldest first. Each name starts with its Kafka release.</summary>
     public static IReadOnlyList<string> MetadataVersionNames { get; } =
         (
             "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 3.8-IV0 "
@@ -26,8 +26,8 @@ public static class SupportedFeatures
     ];
 
     /// <summary>
-    /// Our own feature, for the formats that an older release would misread. Kafka refuses a cluster with a feature that it
-    /// does not know, so the level is stored in a tagged field, and only our tools see it.
+    /// The LogCluster feature that gates formats which older releases would misread. Kafka rejects unknown features, so the level is stored
+    /// in a tagged field that only LogCluster tools see.
     /// </summary>
     public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, (short)ReleaseLevel.V011);
 

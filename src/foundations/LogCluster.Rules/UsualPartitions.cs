@@ -7,7 +7,7 @@ namespace LogCluster.Rules;
 public static class UsualPartitions
 {
     /// <summary>
-    /// Where the default partitioners of Java and kafkajs (murmur2) and of librdkafka (CRC-32) put a key; each partition once.
+    /// Returns the distinct partitions that the default partitioners choose for a key: murmur2 (Java, kafkajs) and CRC-32 (librdkafka).
     /// </summary>
     public static int[] Of(ReadOnlySpan<byte> key, int partitionCount)
     {

@@ -27,7 +27,9 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
     /// <summary>The user-defined tags and properties as JSON; null if there are none.</summary>
     public string? Metadata { get; init; }
 
-    /// <summary>Reads the fields that requests, responses and records share. Throws <see cref="SchemaException"/>.</summary>
+    /// <summary>
+    /// Reads a schema from the JSON of a registry request, response or stored record. Throws <see cref="SchemaException"/>.
+    /// </summary>
     public static SchemaSource From(JsonElement json) =>
         Schema.Guard(() =>
             new SchemaSource(

@@ -9,7 +9,7 @@ namespace LogCluster.Security;
 /// <summary>The TLS and SASL settings of one listener, and its limits for clients before authentication. Thread-safe.</summary>
 public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProvider Time)
 {
-    /// <summary>The time that a peer has from the accept to the end of its login.</summary>
+    /// <summary>The authentication timeout, measured from when the connection is accepted.</summary>
     public required TimeSpan LoginTimeMax { get; init; }
 
     /// <summary>Delays the response to a failed authentication, which slows down guessing (KIP-306).</summary>

@@ -9,8 +9,8 @@ using Microsoft.IdentityModel.JsonWebTokens;
 namespace LogCluster.Security;
 
 /// <summary>
-/// Logs a browser in through OpenID Connect, with an authorization code and PKCE (RFC 7636). It first calls the provider for the first
-/// login. Failures are <see cref="LoginException"/>. Thread-safe.
+/// Implements browser SSO with the OpenID Connect authorization code flow and PKCE (RFC 7636). The provider is not contacted until the
+/// first login. Failures throw <see cref="LoginException"/>. Thread-safe.
 /// </summary>
 public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
 {
@@ -19,7 +19,7 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
 
     private volatile Endpoints? _endpoints;
 
-    /// <summary>Returns the address of the provider's page for this login.</summary>
+    /// <summary>Starts a login, and returns the provider's authorization URL for the browser to visit.</summary>
     public async Task<string> BeginAsync(OpenIdAttempt attempt)
     {
         var page = (await DiscoverAsync()).Authorization;
@@ -36,7 +36,10 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
         return $"{page.AbsoluteUri}{(page.Query.Length == 0 ? '?' : '&')}{await query.ReadAsStringAsync()}";
     }
 
-    /// <summary>Exchanges the code with which the browser has come back.</summary>
+    /// <summary>
+    /// Completes a login by exchanging the browser's authorization code for tokens. Throws <c>LoginException</c> if the state or nonce does
+    /// not match.
+    /// </summary>
     public async Task<OpenIdGrant> CompleteAsync(OpenIdAttempt attempt, string code, string state)
     {
         if (!CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(state), Encoding.UTF8.GetBytes(attempt.State)))
@@ -129,8 +132,8 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
 public sealed record OpenIdSettings(string Issuer, string ClientId, string? ClientSecret, IReadOnlyList<string> Scopes);
 
 /// <summary>
-/// One login in progress. Its values all follow from a random secret that the browser keeps, so strangers cannot fill the server's memory.
-/// Immutable.
+/// An OpenID Connect login in progress. Its values derive from a random secret stored in the browser, so unauthenticated users cannot
+/// exhaust server memory. Immutable.
 /// </summary>
 public sealed record OpenIdAttempt(string Secret, string ReturnAddress)
 {

@@ -19,13 +19,15 @@ public sealed class OpenIdGrant
 
     public string IdToken => _tokens.Id.EncodedToken;
 
-    /// <summary>The user's id at the provider, which no other user can take.</summary>
+    /// <summary>The user's unique id at the provider (the <c>sub</c> claim).</summary>
     public string Subject => _tokens.Claim("sub")!;
 
-    /// <summary>A name to show. Users can often choose it, so no permission may depend on it.</summary>
+    /// <summary>The user's display name. Users can often change it, so never use it for authorization.</summary>
     public string DisplayName => _tokens.Claim("preferred_username") ?? _tokens.Claim("email") ?? Subject;
 
-    /// <summary>Renews the token when half of its remaining time has passed. Returns false if it has expired nevertheless.</summary>
+    /// <summary>
+    /// Renews the token once half of its remaining lifetime has elapsed. Returns false if the token has expired without renewal.
+    /// </summary>
     public async Task<bool> KeepAliveAsync()
     {
         Task renewal;

@@ -13,8 +13,8 @@ namespace LogCluster.Admin;
 
 /// <summary>
 /// Administers a Kafka-compatible cluster through one client per area, and connects on first use. Calls may overlap, and throw
-/// <see cref="AdminException"/> or <see cref="IOException"/>. All calls share one collection of gaps, so create and dispose a separate
-/// instance for each task.
+/// <see cref="AdminException"/> or <see cref="IOException"/>. All calls record unavailable parts of the cluster (gaps) in one collection,
+/// so create and dispose an instance for each task.
 /// </summary>
 public sealed class AdminClient : IDisposable
 {

@@ -17,8 +17,8 @@ public static class LogClusterBuilderExtensions
     private const string ConsolePrefix = "LOGCLUSTER_LOGCLUSTER_CONSOLE_";
 
     /// <summary>
-    /// Adds a container with one node, without TLS or authentication. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
-    /// The web console is on the endpoint <c>console</c>.
+    /// Adds a single-node LogCluster container without TLS or authentication. Its data is deleted with the container unless you call
+    /// <see cref="WithDataVolume"/>. The web console is on the endpoint <c>console</c>.
     /// </summary>
     /// <param name="builder">The app host.</param>
     /// <param name="name">The name of the resource, and of its connection string.</param>
@@ -55,8 +55,8 @@ public static class LogClusterBuilderExtensions
     }
 
     /// <summary>
-    /// Creates a topic unless it exists. Resources that wait for this one start after that. If the node refuses it, the health check says
-    /// why.
+    /// Creates a topic at startup unless it exists. Resources that wait for LogCluster start after the topic is created. If creation fails,
+    /// the health check reports the reason.
     /// </summary>
     /// <param name="builder">The LogCluster resource.</param>
     /// <param name="name">The name of the topic.</param>
@@ -85,7 +85,9 @@ public static class LogClusterBuilderExtensions
         return builder;
     }
 
-    /// <summary>Also serves RabbitMQ clients, and its management API on the endpoint <c>management</c>. Call it once.</summary>
+    /// <summary>
+    /// Enables the AMQP listener for RabbitMQ clients, and the management API on the endpoint <c>management</c>. Call it once.
+    /// </summary>
     /// <param name="builder">The LogCluster resource.</param>
     /// <param name="name">The name of the new resource, and of its connection string.</param>
     /// <param name="port">The port on the host; null for a free one.</param>
@@ -107,7 +109,7 @@ public static class LogClusterBuilderExtensions
         return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node));
     }
 
-    /// <summary>Also serves the schema registry, on the endpoint <c>schemas</c>. Call it once.</summary>
+    /// <summary>Enables the schema registry on the endpoint <c>schemas</c>. Call it once.</summary>
     /// <param name="builder">The LogCluster resource.</param>
     /// <param name="port">The port on the host; null for a free one.</param>
     /// <returns>The resource, for further calls.</returns>
@@ -122,10 +124,10 @@ public static class LogClusterBuilderExtensions
             .WithEnvironment("LOGCLUSTER_SCHEMA_REGISTRY_LISTENER", $"0.0.0.0:{Text(RegistryPort)}");
     }
 
-    /// <summary>Makes the console ask for a login through OpenID Connect. The ports for clients stay open.</summary>
+    /// <summary>Requires OpenID Connect login for the web console. Client listeners remain unauthenticated.</summary>
     /// <param name="builder">The LogCluster resource.</param>
     /// <param name="issuer">The URL of the provider, which both the browser and the container must reach.</param>
-    /// <param name="clientId">The name of the console at the provider.</param>
+    /// <param name="clientId">The console's client id at the provider.</param>
     /// <param name="clientSecret">Its secret; null for a public client.</param>
     /// <param name="port">The console's port on the host. Register <c>http://localhost:PORT/login</c> as the redirect URI.</param>
     /// <returns>The resource, for further calls.</returns>
@@ -147,9 +149,9 @@ public static class LogClusterBuilderExtensions
         return clientSecret is null ? builder : builder.WithEnvironment(ConsolePrefix + "OIDC_CLIENT_SECRET", clientSecret);
     }
 
-    /// <summary>Keeps the records between runs, in a named volume.</summary>
+    /// <summary>Persists the node's data between runs in a named volume.</summary>
     /// <param name="builder">The LogCluster resource.</param>
-    /// <param name="name">The name of the volume; null for one made of the names of application and resource.</param>
+    /// <param name="name">The volume name; null to derive it from the application and resource names.</param>
     /// <returns>The resource, for further calls.</returns>
     public static IResourceBuilder<LogClusterResource> WithDataVolume(
         this IResourceBuilder<LogClusterResource> builder,
@@ -157,8 +159,8 @@ public static class LogClusterBuilderExtensions
     ) => builder.WithVolume(name ?? VolumeNameGenerator.Generate(builder, "data"), "/var/lib/logcluster");
 
     /// <summary>
-    /// Builds the advertised listeners. In a run, Aspire would resolve both endpoints as the container sees them, but the first one is for
-    /// the host.
+    /// Builds the advertised listeners. In run mode, the primary listener uses localhost, because Aspire would otherwise resolve it to a
+    /// container network address.
     /// </summary>
     private static ReferenceExpression Advertised(LogClusterResource node, DistributedApplicationExecutionContext execution)
     {

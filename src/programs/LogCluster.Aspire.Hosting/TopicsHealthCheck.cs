@@ -6,7 +6,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace Aspire.Hosting;
 
 /// <summary>
-/// Healthy when the node responds and has its topics. It creates the missing ones, so they also return after a restart without a volume.
+/// Checks that the node responds and has its configured topics. It creates missing topics, including after a restart without a data volume.
 /// </summary>
 internal sealed class TopicsHealthCheck(LogClusterResource resource) : IHealthCheck
 {

@@ -3,12 +3,12 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Cli;
 
 /// <summary>
-/// Cancels the command on Ctrl-C or SIGTERM, and lets it end in order: a member leaves its group, and an unfinished file is deleted.
-/// Disposing restores the default actions.
+/// Cancels the command on Ctrl-C or SIGTERM, and allows cleanup, such as leaving a group or deleting an unfinished file. Disposing restores
+/// the default actions.
 /// </summary>
 internal sealed class Interruption : IDisposable
 {
-    /// <summary>How long the command may take to end. A second signal ends it at once.</summary>
+    /// <summary>The grace period for a cancelled command. A second signal terminates it immediately.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     private readonly CancellationTokenSource _cancellation = new();
@@ -23,7 +23,7 @@ internal sealed class Interruption : IDisposable
 
     public CancellationToken Token => _cancellation.Token;
 
-    /// <summary>Completes when the command has not ended in time.</summary>
+    /// <summary>Completes when the grace period after a cancellation signal expires, or a second signal arrives.</summary>
     public Task Overdue => _overdue.Task;
 
     private void Handle(PosixSignalContext context)

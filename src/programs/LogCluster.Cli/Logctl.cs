@@ -94,7 +94,7 @@ internal static class Logctl
         }
     }
 
-    /// <summary>Says what to add, if only a command or an argument is missing; otherwise null.</summary>
+    /// <summary>Returns an error message that names the missing subcommand or argument; null for other parse errors.</summary>
     private static string? MissingArgument(ParseResult parsed)
     {
         var command = parsed.CommandResult.Command;

@@ -74,7 +74,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "ready", "help", "version"];
 
     /// <summary>
-    /// Reads the arguments of the program. Null if the command line is wrong; <paramref name="fault"/> is then one plain sentence.
+    /// Parses the command-line arguments. If they are invalid, returns null and sets <paramref name="fault"/> to the error message.
     /// </summary>
     public static CommandLine? TryParse(string[] args, out string? fault)
     {
@@ -159,7 +159,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             : null;
     }
 
-    /// <summary>Returns the command that an option belongs to; null if it is not that of a single command.</summary>
+    /// <summary>Returns the command that an option belongs to; null if the option is not specific to one command.</summary>
     private static string? OwnerOf(string option) =>
         option switch
         {
@@ -186,7 +186,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static bool IsFile(string arg) =>
         !arg.StartsWith('-') && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));
 
-    /// <summary>Accepts the names that Kafka's own scripts have for these options, too.</summary>
+    /// <summary>Splits <c>--name=value</c> into name and value, and translates Kafka script option names.</summary>
     private static (string Name, string? Inline) SplitOption(string arg)
     {
         var equals = arg.IndexOf('=', StringComparison.Ordinal);
@@ -214,7 +214,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
 
 internal static class ServerVersion
 {
-    /// <summary>The version without the commit.</summary>
+    /// <summary>The server's version number, without the commit hash suffix.</summary>
     public static string Text { get; } =
         typeof(ServerVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')[0]
         ?? "0";

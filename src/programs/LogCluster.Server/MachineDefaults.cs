@@ -4,8 +4,10 @@ using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server;
 
-/// <summary>The defaults that follow the size of the machine, or of the container. A node with few cores keeps the usual ones.</summary>
-/// <param name="HeapBytes">The most memory that the collector may use.</param>
+/// <summary>
+/// Scales default settings to the cores and memory of the machine or container. Nodes with few cores use the standard defaults.
+/// </summary>
+/// <param name="HeapBytes">The maximum size of the managed heap.</param>
 internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
 {
     private const string YoungBytesVariable = "DOTNET_GCgen0size";
@@ -19,8 +21,8 @@ internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
     public int Fetchers => (int)Math.Clamp(Math.Min(Cores / 4, HeapBytes >> 30), 1, 8);
 
     /// <summary>
-    /// How much the node allocates between two young collections; null leaves that to the runtime. Each collection stops all threads, and
-    /// more cores allocate faster. So it is 4 MiB for each core, within a 32nd of the heap.
+    /// The allocation budget between generation 0 garbage collections; null for the runtime default. It is 4 MiB per core, up to 1/32 of
+    /// the heap, because collections pause all threads and more cores allocate faster.
     /// </summary>
     public long? YoungBytes => Math.Min(Math.Min(Cores, 32) * (4L << 20), HeapBytes / 32) is >= 16 << 20 and var bytes ? bytes : null;
 

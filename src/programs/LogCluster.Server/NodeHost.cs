@@ -81,8 +81,10 @@ internal static class NodeHost
     }
 
     /// <summary>Starts the node and waits for a stop signal or a failure. Returns the exit code.</summary>
-    /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
-    /// <param name="managed">Completes when the HTTP APIs listen, so a container is not healthy before.</param>
+    /// <param name="isQuiet">
+    /// Whether to omit human-readable startup output, because a program reads stdout and the log has the same information.
+    /// </param>
+    /// <param name="managed">Completed once the HTTP APIs are listening, which the container health check requires.</param>
     private static async Task<int> RunAsync(
         BrokerNode node,
         NodeConfig config,

@@ -2,9 +2,7 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.Server;
 
-/// <summary>
-/// Runs a command that needs no running node. Prints its sentences and returns 0, or prints one fault and returns 1.
-/// </summary>
+/// <summary>Runs a command that requires no running node. Prints its output and returns 0, or prints an error and returns 1.</summary>
 internal static class OfflineCommand
 {
     public static int Run(Func<string> command)

@@ -3,15 +3,15 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Server;
 
 /// <summary>
-/// Keeps the thread pool from asking for a thread that the host refuses, because the runtime then aborts the process.
-/// <para>
-/// The pool's maximum is the number of threads that it has, and they never end (<c>NodeProgram.props</c>). When work waits although all of
-/// them are busy, as behind a disk that hangs, a watcher tries whether the host allows threads. Only then it lets the pool start more.
-/// </para>
+/// Prevents the thread pool from exceeding the host's thread limit, which would abort the process. The pool's maximum equals its current
+/// size, and its threads never exit (<c>NodeProgram.props</c>). If work queues up, for example behind a hung disk, a watcher tests whether
+/// the host allows more threads before raising the maximum.
 /// </summary>
 internal static class PoolThreads
 {
-    /// <summary>The pool begins with a thread for each processor up to this number, and <see cref="Step"/> more for flushes.</summary>
+    /// <summary>
+    /// The maximum processor count used for the initial pool size: one thread per processor, plus <see cref="Step"/> threads for flushes.
+    /// </summary>
     private const int ProcessorsMax = 16;
 
     /// <summary>The number of threads by which the pool grows at a time.</summary>
@@ -54,7 +54,7 @@ internal static class PoolThreads
         }
     }
 
-    /// <summary>Finds out by trial how many of these threads the host allows.</summary>
+    /// <summary>Starts temporary threads to determine how many of the <c>wanted</c> threads the host allows.</summary>
     private static int CountAllowed(int wanted)
     {
         using var release = new ManualResetEventSlim(false, spinCount: 0);

@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Server;
 
 /// <summary>
-/// Handles SIGTERM, SIGINT and SIGHUP, as Kafka does, from the start of the process. Disposing restores the default actions. A process
-/// has only one, and registers no other signals.
+/// Turns SIGTERM, SIGINT and SIGHUP into shutdown requests from process startup, as Kafka does. Disposing restores the default actions.
+/// Create only one instance per process, and register no other signals.
 /// </summary>
 internal sealed partial class StopSignals : IDisposable
 {

@@ -3,14 +3,14 @@ using LogCluster.Node.Runtime;
 
 namespace LogCluster.Server;
 
-/// <summary>Asks the operating system what this process may use.</summary>
+/// <summary>Determines the process's memory and open file limits.</summary>
 internal static partial class SystemLimits
 {
     private const int OpenFilesResource = 7;
 
     /// <summary>
-    /// Raises the soft limit of open files to the hard one. Services start with 1,024, for the sake of select(2), and a thousand topics
-    /// need more. In a container the memory is the container's.
+    /// Raises the soft open file limit to the hard limit, and returns the file and memory limits. Services default to 1,024 files for
+    /// select(2), too few for a thousand topics. In a container, the container's memory limit applies.
     /// </summary>
     public static ProcessLimits Claim() => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles());
 

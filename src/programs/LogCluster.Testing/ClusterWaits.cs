@@ -8,7 +8,8 @@ using LogCluster.Testing.Machines;
 namespace LogCluster.Testing;
 
 /// <summary>
-/// Polls the available nodes until something is true. It uses the listener between brokers, which needs no authentication. Thread-safe.
+/// Implements the test cluster's wait operations by polling the available nodes until a condition holds. It uses the listener between
+/// brokers, which needs no authentication. Thread-safe.
 /// </summary>
 internal sealed class ClusterWaits(IReadOnlyList<TestNode> nodes, TimeSpan timeout)
 {
@@ -17,7 +18,7 @@ internal sealed class ClusterWaits(IReadOnlyList<TestNode> nodes, TimeSpan timeo
 
     private volatile bool _isClosed;
 
-    /// <summary>Returns what is still missing, as a sentence; null if nothing is.</summary>
+    /// <summary>Evaluates a wait condition. Returns null if it holds, and otherwise a sentence that explains why not.</summary>
     private delegate Task<string?> Check(AdminClient admin);
 
     public void Close() => _isClosed = true;

@@ -4,7 +4,10 @@ using LogCluster.Admin.Groups;
 
 namespace LogCluster.Testing;
 
-/// <summary>Checks, for one wait, whether a group will get the next record of each partition of a topic. Not thread-safe.</summary>
+/// <summary>
+/// Checks whether a group's consumers are ready to receive new records from every partition of a topic. Use one instance per wait. Not
+/// thread-safe.
+/// </summary>
 internal sealed class ConsumersCheck(IReadOnlyList<TestNode> nodes, string name, string topicName, int memberCount)
 {
     /// <summary>
@@ -13,7 +16,7 @@ internal sealed class ConsumersCheck(IReadOnlyList<TestNode> nodes, string name,
     /// </summary>
     private (string Assignment, long Timestamp) _stableSince = ("", 0);
 
-    /// <summary>Returns what is still missing, as a sentence; null if nothing is.</summary>
+    /// <summary>Returns null if the consumers are ready, and otherwise a sentence that explains why not.</summary>
     public async Task<string?> RunAsync(AdminClient admin)
     {
         var topic = (await admin.Cluster.DescribeAsync([topicName])).Require(topicName);

@@ -4,10 +4,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Testing;
 
-/// <summary>
-/// The one address of the schema registry of a test cluster. Like a load balancer, it passes each call to a node that is available.
-/// Thread-safe.
-/// </summary>
+/// <summary>Serves a test cluster's schema registry at one address, and forwards each request to an available node. Thread-safe.</summary>
 internal sealed class RegistryProxy : IHttpLogin, IAsyncDisposable
 {
     private readonly TestClusterOptions _options;

@@ -25,13 +25,15 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>The value for <c>bootstrap.servers</c>: the addresses of all nodes, with commas between them.</summary>
     public string BootstrapServers => string.Join(',', _nodes.Select(node => node.Address));
 
-    /// <summary>The value for <c>bootstrap.servers</c> in a container. TLS and users are the same.</summary>
+    /// <summary>
+    /// The <c>bootstrap.servers</c> value for clients in containers. They use the same TLS settings and users as local clients.
+    /// </summary>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
     public string BootstrapServersForContainers =>
         string.Join(',', _nodes.Select(node => _setup.AddressForContainers(node.Machine.ForContainers)));
 
     /// <summary>
-    /// The value for <c>schema.registry.url</c>, which works while any node is killed. It has no TLS. Users authenticate with their
+    /// The value for <c>schema.registry.url</c>, which remains usable when a node is killed. It has no TLS. Users authenticate with their
     /// passwords.
     /// </summary>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.UseSchemaRegistry"/> is not set.</exception>
@@ -101,8 +103,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Everything that Confluent.Kafka or another client on librdkafka needs to connect: addresses, TLS and authentication. With it, a
-    /// consumer commits every 100 ms.
+    /// Returns the address, TLS and authentication settings for Confluent.Kafka or another librdkafka client. The settings also make
+    /// consumers commit every 100 ms.
     /// </summary>
     /// <param name="user">
     /// One of <see cref="TestClusterOptions.Users"/>. Null for the super user, or else the first user, if there is one.
@@ -111,17 +113,17 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="ArgumentException">There is no such user.</exception>
     public Dictionary<string, string> ClientConfig(string? user = null) => _setup.OfClient(BootstrapServers, user);
 
-    /// <summary>The address for RabbitMQ clients, with the login. Any node serves any queue.</summary>
-    /// <param name="user">As for <see cref="ClientConfig"/>. A cluster without users takes guest.</param>
-    /// <param name="node">Null for the first node.</param>
+    /// <summary>Returns the connection URI for RabbitMQ clients, including credentials. Any node serves any queue.</summary>
+    /// <param name="user">The user, as for <see cref="ClientConfig"/>. A cluster without users accepts guest.</param>
+    /// <param name="node">The node to connect to; null for the first node.</param>
     /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
     /// <exception cref="ArgumentException">There is no such user.</exception>
     public Uri AmqpUri(string? user = null, TestNode? node = null) =>
         _setup.AmqpUriOf((node ?? _nodes[0]).Machine.Protocols[BrokerNodeExtensions.AmqpListener].Local.Address, user);
 
-    /// <summary>Like <see cref="AmqpUri"/>, for a client in a container.</summary>
+    /// <summary>Returns the equivalent of <see cref="AmqpUri"/> for a RabbitMQ client in a container.</summary>
     /// <param name="user">As for <see cref="AmqpUri"/>.</param>
-    /// <param name="node">Null for the first node.</param>
+    /// <param name="node">The node to connect to; null for the first node.</param>
     /// <returns>For example <c>amqp://guest:guest@host.docker.internal:40126</c>.</returns>
     /// <exception cref="ArgumentException">There is no such user.</exception>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
@@ -153,7 +155,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until a partition has a leader that is not killed, paused or cut off, and all other such replicas are in sync.
+    /// Waits until a partition has an available leader, and all available replicas are in sync. A node is available unless it is killed,
+    /// paused or cut off.
     /// </summary>
     /// <param name="topic">The name of the topic.</param>
     /// <param name="partition">The number of the partition, from 0.</param>
@@ -169,8 +172,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the consumers of a group have all partitions of a topic, and know where to start in each. The group then gets every
-    /// record that you send, even with <c>auto.offset.reset=latest</c>. The consumers must poll meanwhile.
+    /// Waits until a group's consumers are assigned all partitions of a topic and have resolved their start offsets. The group then gets
+    /// every record that you send, even with <c>auto.offset.reset=latest</c>. The consumers must poll meanwhile.
     /// </summary>
     /// <param name="group">The id of the group. It need not exist yet.</param>
     /// <param name="topic">The name of the topic.</param>
@@ -189,8 +192,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until a group has committed every record that the topic has now; a share group, until it is done with them. Transaction
-    /// markers and aborted records do not count. Call it after you send; before, call <see cref="WaitForConsumersAsync"/>.
+    /// Waits until a group has committed all records currently in a topic, or a share group has acknowledged or discarded them. Transaction
+    /// markers and aborted records are ignored. Call <see cref="WaitForConsumersAsync"/> before producing, and this method afterwards.
     /// </summary>
     /// <param name="group">The id of the group. It need not exist yet.</param>
     /// <param name="topic">The name of the topic.</param>

@@ -1,10 +1,10 @@
 namespace LogCluster.Testing;
 
-/// <summary>The shape of a <see cref="TestCluster"/>. The default is one node without security.</summary>
+/// <summary>The configuration of a <see cref="TestCluster"/>. The default is one node without security.</summary>
 public sealed class TestClusterOptions
 {
     /// <summary>
-    /// The number of nodes, from 1 to 9; the default is 1. From three on, a topic has three replicas and survives the loss of a node.
+    /// The number of nodes, from 1 to 9; the default is 1. With three or more, topics have three replicas and survive the loss of a node.
     /// </summary>
     public int NodeCount { get; init; } = 1;
 
@@ -18,7 +18,8 @@ public sealed class TestClusterOptions
     public IDictionary<string, string> Users { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
 
     /// <summary>
-    /// One of the <see cref="Users"/>, who may do everything. All others then need ACLs. Null, the default, checks no permissions.
+    /// The name of the super user, who must be in <see cref="Users"/>. If set, all other users require ACLs. Null, the default, disables
+    /// authorization.
     /// </summary>
     public string? SuperUser { get; init; }
 
@@ -33,6 +34,8 @@ public sealed class TestClusterOptions
     /// </summary>
     public IDictionary<string, string> Settings { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
 
-    /// <summary>How long a start and each wait may take before it throws <see cref="TimeoutException"/>. The default is a minute.</summary>
+    /// <summary>
+    /// The time limit for startup and each wait operation, after which they throw <see cref="TimeoutException"/>. The default is a minute.
+    /// </summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
 }

@@ -2,9 +2,7 @@ using LogCluster.Testing.Machines;
 
 namespace LogCluster.Testing;
 
-/// <summary>
-/// One node of a <see cref="TestCluster"/>, a broker and a controller, and the faults that a test can give it. Thread-safe.
-/// </summary>
+/// <summary>A combined broker and controller in a <see cref="TestCluster"/>, with methods to inject faults. Thread-safe.</summary>
 public sealed class TestNode
 {
     private readonly Lock _sync = new();
@@ -19,7 +17,7 @@ public sealed class TestNode
     internal TestNode(Machine machine, Func<NodeProcess> createProcess, TimeSpan timeout) =>
         (Machine, _createProcess, _timeout) = (machine, createProcess, timeout);
 
-    /// <summary>The broker id that clients see. The first node has 1.</summary>
+    /// <summary>The broker id that clients see. Ids start at 1.</summary>
     public int Id => Machine.Id;
 
     /// <summary>The address for clients, such as <c>127.0.0.1:40123</c>. A restart keeps it.</summary>
@@ -32,7 +30,7 @@ public sealed class TestNode
     /// <summary>Whether the node is running, and neither paused nor cut off.</summary>
     internal bool IsAvailable => _process is { Scheduler.IsPaused: false } && !Machine.IsCutOff;
 
-    /// <summary>Ends the node like <c>kill -9</c>: its connections close, and it hands nothing over. Its data stays.</summary>
+    /// <summary>Kills the node like <c>kill -9</c>: its connections close without a controlled shutdown. Its data is retained.</summary>
     /// <returns>A task that completes when no code of the node runs. The other nodes take over a moment later.</returns>
     public Task KillAsync() => _process?.DisposeAsync().AsTask() ?? Task.CompletedTask;
 

@@ -14,7 +14,7 @@ public sealed class ConsoleServer : IAsyncDisposable
 
     /// <summary>Configures the console's HTTP server and routes, without starting it.</summary>
     /// <param name="mapOtherApi">
-    /// Maps an API that shares the port. It gets each call below /api that the pages have not marked as theirs.
+    /// Maps an API that shares the port. It receives the /api requests that are not marked as console requests.
     /// </param>
     public ConsoleServer(
         HttpEndpoint endpoint,

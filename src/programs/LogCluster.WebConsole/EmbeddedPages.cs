@@ -3,7 +3,9 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole;
 
-/// <summary>Serves the front end, which the program contains in gzip. Every unknown path is a view of the one page.</summary>
+/// <summary>
+/// Serves the gzipped front-end files embedded in the binary. Unknown paths return the single-page application's index.html.
+/// </summary>
 internal static class EmbeddedPages
 {
     private const string Index = "index.html";

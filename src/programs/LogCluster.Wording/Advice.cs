@@ -5,7 +5,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Wording;
 
-/// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
+/// <summary>Builds messages for failures and incomplete results, with a suggested command or option.</summary>
 public static class Advice
 {
     /// <summary>The advice for a user who has only RabbitMQ tags and permissions.</summary>
@@ -59,7 +59,7 @@ public static class Advice
                 _ => e.Message,
             };
 
-    /// <summary>Says which parts of the cluster a result lacks; null if it is complete.</summary>
+    /// <summary>Returns a message that names the unavailable parts of the cluster; null if the result is complete.</summary>
     /// <param name="introduction">Begins the sentence about brokers, controllers and leaders.</param>
     public static string? Explain(ClusterGaps gaps, string introduction)
     {

@@ -3,13 +3,13 @@ using LogCluster.Admin.Health;
 
 namespace LogCluster.Wording;
 
-/// <summary>The sentences of <c>logctl cluster check</c>.</summary>
+/// <summary>Builds the result and remedy messages of <c>logctl cluster check</c>.</summary>
 public static class ChecklistText
 {
-    /// <summary>The name that users see and type, such as <c>min-isr</c>.</summary>
+    /// <summary>Returns the command-line name of a checklist item, such as <c>min-isr</c>.</summary>
     public static string NameOf(ChecklistItem point) => JsonNamingPolicy.KebabCaseLower.ConvertName($"{point}");
 
-    /// <summary>Says how the cluster stands on a point, and how to fix it. Without faults the remedy is null.</summary>
+    /// <summary>Returns the result message and remedy for a checklist item. The remedy is null if the item passes.</summary>
     public static (string Details, string? Remedy) Of(ChecklistItem point, IReadOnlyList<string> faults)
     {
         var (passed, failed, remedy) = SentencesOf(point, Excerpt.OfNames(faults));

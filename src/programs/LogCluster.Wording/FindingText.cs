@@ -5,7 +5,7 @@ using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Wording;
 
-/// <summary>The sentence for each finding of <c>logctl health</c>, with the command that helps.</summary>
+/// <summary>Builds the message for each <c>logctl health</c> finding, including a suggested command.</summary>
 public static class FindingText
 {
     public static string Of(Finding? finding) =>

@@ -42,7 +42,7 @@ public static class NearestWord
         ("--format", "--output"),
     ];
 
-    /// <summary>The known word that means the same; null if there is none.</summary>
+    /// <summary>Returns the known synonym of a typed word, such as "delete" for "rm"; null if there is none.</summary>
     public static string? SynonymOf(string typed, IEnumerable<string> known) =>
         Array.Find(Synonyms, entry => entry.Typed == typed && known.Contains(entry.Meant, StringComparer.Ordinal)).Meant;
 

@@ -3,7 +3,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Wording;
 
-/// <summary>A position in a log as the user types it.</summary>
+/// <summary>Parses user input that specifies a log position, such as an offset or a time.</summary>
 public static class PositionText
 {
     public const string Help =

@@ -8,12 +8,12 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Wording;
 
-/// <summary>Speaks of a queue by its own name, and of its messages and consumers instead of records and members.</summary>
+/// <summary>Builds status text in queue terminology: queue names, messages and consumers instead of groups, records and members.</summary>
 public static class QueueText
 {
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <summary>The status of a queue, or why there is none.</summary>
+    /// <summary>Describes a queue's status, or explains why the status is unavailable.</summary>
     public static GroupStatusText DiagnosisOf(QueueInfo queue)
     {
         var text = DiagnosisOfMessages(queue);
@@ -68,13 +68,13 @@ public static class QueueText
     public static bool IsProblem(QueueInfo queue) =>
         queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Status.IsProblem: true } || LossesOf(queue).Any();
 
-    /// <summary>The words that name a queue in a command.</summary>
+    /// <summary>Returns the shell-quoted command-line arguments that select a queue, including <c>--vhost</c> if required.</summary>
     public static string WordsFor(string name, string host) =>
         SafeText.Quote(name) + (host is "" or ManagementClient.DefaultHost ? "" : $" --vhost {SafeText.Quote(host)}");
 
     /// <summary>
-    /// What the head of an AMQP message adds to the headers of its record: exchange and properties, named <c>amqp.</c>, and the headers
-    /// that are no text. Empty for other records.
+    /// Returns an AMQP message's exchange and properties, prefixed with <c>amqp.</c>, and its non-text headers, for display. Empty for
+    /// other records.
     /// </summary>
     public static List<(string Name, string Text)> PropertiesOf(IReadOnlyCollection<KeyValuePair<string, byte[]?>> headers)
     {

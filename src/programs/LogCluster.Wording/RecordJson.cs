@@ -7,7 +7,7 @@ using LogCluster.Records;
 
 namespace LogCluster.Wording;
 
-/// <summary>Writes a record as a JSON object, and reads it again.</summary>
+/// <summary>Converts records to and from JSON objects.</summary>
 public static class RecordJson
 {
     public static void Write(Utf8JsonWriter json, ConsumedRecord record, BytesInJson bytes, Action<Utf8JsonWriter>? more = null)
@@ -45,7 +45,10 @@ public static class RecordJson
         json.WriteEndObject();
     }
 
-    /// <summary>Parses a line, which needs only "value". Throws <see cref="FormatException"/> with the end of a sentence.</summary>
+    /// <summary>
+    /// Parses a JSON line into a record; only "value" is required. Throws <see cref="FormatException"/> with a clause that describes the
+    /// error.
+    /// </summary>
     public static InputRecord Read(byte[] line, BytesInJson bytes)
     {
         try
@@ -110,7 +113,7 @@ public static class RecordJson
         }
     }
 
-    /// <summary>Valid UTF-8 without control characters other than tabs and line ends.</summary>
+    /// <summary>Returns whether the bytes are valid UTF-8 without control characters other than tabs and line endings.</summary>
     private static bool IsText(ReadOnlySpan<byte> value) =>
         !value.ContainsAnyInRange((byte)0, (byte)8) && !value.ContainsAnyInRange((byte)14, (byte)31) && Utf8.IsValid(value);
 }
@@ -127,6 +130,6 @@ public enum BytesInJson
     /// <summary>A string in base64, whatever the bytes are.</summary>
     Base64,
 
-    /// <summary>A string, with replacement characters for bytes that are no text.</summary>
+    /// <summary>A string in which invalid UTF-8 becomes replacement characters.</summary>
     Text,
 }

@@ -22,7 +22,7 @@ public static class SafeText
             };
     }
 
-    /// <summary>A name as one word of a command that the user may paste into a shell.</summary>
+    /// <summary>Quotes a name, if necessary, so that a shell treats it as one argument.</summary>
     public static string Quote(string name) =>
         name.Length > 0 && name.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '-' or '_')
             ? name

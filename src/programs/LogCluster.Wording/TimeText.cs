@@ -8,7 +8,9 @@ public static partial class TimeText
 {
     private static bool _isLocal;
 
-    /// <summary>Replaces UTC by the zone of this machine, for the whole process. Call it before the first time is printed.</summary>
+    /// <summary>
+    /// Switches time formatting from UTC to the local time zone for the whole process. Call it before printing any timestamp.
+    /// </summary>
     public static void UseLocalTime() => _isLocal = true;
 
     /// <summary>Parses ms since 1970 or ISO 8601 (UTC by default); otherwise returns null.</summary>

@@ -4,7 +4,7 @@ using LogCluster.Admin.Search;
 
 namespace LogCluster.Wording;
 
-/// <summary>The words for each step in the life of a record.</summary>
+/// <summary>Builds the event name and description for each step of a record trace.</summary>
 public static class TraceText
 {
     public static (string Event, string Details) Describe(TraceStep step) =>

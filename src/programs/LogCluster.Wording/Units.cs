@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 
 namespace LogCluster.Wording;
 
-/// <summary>Durations and sizes as people read and type them.</summary>
+/// <summary>Parses and formats human-readable durations and sizes.</summary>
 public static partial class Units
 {
     private const double SecondsPerMinute = 60;
@@ -12,7 +12,7 @@ public static partial class Units
 
     private const double SecondsPerDay = 86_400;
 
-    /// <summary>A hundred years. Longer settings mean "never", and are no duration that a person would type.</summary>
+    /// <summary>The longest supported duration: 100 years, in ms. Larger setting values effectively mean "never".</summary>
     private const long DurationMsMax = 36_500 * 86_400_000L;
 
     private static readonly (string Name, long Ms)[] TimeUnits =
@@ -26,7 +26,7 @@ public static partial class Units
 
     private static readonly string[] ByteUnits = ["B", "KB", "MB", "GB", "TB", "PB"];
 
-    /// <summary>Prints a duration as exactly as a waiting person needs it: <c>0.2 s</c>, <c>4 min</c>, <c>3 days</c>.</summary>
+    /// <summary>Formats a duration rounded to one unit, such as <c>0.2 s</c>, <c>4 min</c> or <c>3 days</c>.</summary>
     public static string Duration(double seconds)
     {
         var (value, unit) = seconds switch
@@ -39,7 +39,7 @@ public static partial class Units
         return $"{Short(value)} {unit}";
     }
 
-    /// <summary>Prints a duration so that <see cref="ParseDuration"/> reads the same one: <c>7 days</c>, <c>1 h 30 min</c>.</summary>
+    /// <summary>Formats a duration exactly, in a form that <see cref="ParseDuration"/> accepts: <c>7 days</c>, <c>1 h 30 min</c>.</summary>
     public static string ExactDuration(long durationMs)
     {
         var parts = new List<string>();
@@ -73,7 +73,9 @@ public static partial class Units
             ? ExactDuration(count * unitMs)
             : value;
 
-    /// <summary>Turns a typed duration or size into a whole number in its key's unit. Others stay, for the cluster to judge.</summary>
+    /// <summary>
+    /// Converts a duration or size to an integer in the setting's unit. Other values are returned unchanged, for the cluster to validate.
+    /// </summary>
     public static string ParseSetting(string key, string value)
     {
         var (text, unit) = (value.Trim(), UnitMsOf(key) * TimeSpan.TicksPerMillisecond);
@@ -85,7 +87,7 @@ public static partial class Units
         return number?.ToString(CultureInfo.InvariantCulture) ?? value;
     }
 
-    /// <summary>Prints a size in powers of 1000, as disks are sold.</summary>
+    /// <summary>Formats a byte count in decimal units (powers of 1000), as used for disk capacities.</summary>
     public static string Size(long bytes)
     {
         var unit = 0;

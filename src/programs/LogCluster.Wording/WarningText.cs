@@ -4,7 +4,7 @@ using LogCluster.Admin.Operations;
 
 namespace LogCluster.Wording;
 
-/// <summary>The sentence for each warning of a plan.</summary>
+/// <summary>Builds the user-facing message for each <c>PlanWarning</c>.</summary>
 public static class WarningText
 {
     public static string Of(PlanWarning warning) =>

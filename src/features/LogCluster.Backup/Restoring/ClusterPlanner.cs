@@ -9,8 +9,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Plans the cluster-wide part of a restore: users, ACLs, quotas and broker settings. A cluster with topics gets none by default, because a
-/// permission may have been revoked since, and a broker setting would affect its other topics.
+/// Plans the cluster-wide part of a restore: users, ACLs, quotas and broker settings. By default, these are skipped if the cluster already
+/// has topics. A saved permission may have been revoked since, and broker settings would affect existing topics.
 /// </summary>
 internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, RestorePlan plan)
 {
@@ -116,7 +116,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         }
     }
 
-    /// <summary>Plans the permissions and limits of a single queue's virtual host.</summary>
+    /// <summary>Plans the restore of virtual host permissions and limits when only one queue is restored.</summary>
     private void PlanHostAccess()
     {
         var missing = SavedGrants().FindAll(record => !CatalogEntry.In(record).Any(IsSuperseded));
@@ -161,7 +161,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             );
     }
 
-    /// <summary>Returns the saved grants and quotas in the scope.</summary>
+    /// <summary>Returns the saved permissions and quotas within the restore's scope.</summary>
     private List<IMetadataRecord> SavedGrants()
     {
         var grants = Selection.Metadata.Aggregate(AclImage.Empty, (acls, record) => acls.With(record));
@@ -237,7 +237,10 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             yield return $"The cluster lacks {Plural.Of(count, "quota")}. {Remedy}";
     }
 
-    /// <summary>Returns whether the cluster has its own value for an entry. An existing user without tags may have been demoted.</summary>
+    /// <summary>
+    /// Returns whether the cluster's current state overrides a saved catalog entry. Tags are never restored for an existing user, who may
+    /// have been demoted.
+    /// </summary>
     private bool IsSuperseded(CatalogEntry entry) =>
         image.Acls.Catalog.Find(entry.Key) is not null
         || (entry.Key.Kind == CatalogKind.Tags && image.Credentials.Users.ContainsKey(entry.Key.User));

@@ -55,7 +55,10 @@ internal sealed class RecordRestore(
         topic.FinishedCount = topic.Saved.Partitions.Count;
     }
 
-    /// <summary>Streams the missing extents once. It returns early if a log has gone backwards, or after a failure with progress.</summary>
+    /// <summary>
+    /// Makes one pass over the missing extents and restores them. Returns early if a log was truncated, or if a failure follows some
+    /// progress.
+    /// </summary>
     private async Task FillAsync()
     {
         var before = topic.Item.RestoredOffsets;
@@ -118,7 +121,7 @@ internal sealed class RecordRestore(
         );
     }
 
-    /// <summary>Sends one step, records the new log end offsets, and returns the damaged extents.</summary>
+    /// <summary>Sends one restore request to a leader, records the new log end offsets, and returns the corrupt extents.</summary>
     private async Task<List<RestoreExtentsResponse.DamagedExtent>> SendAsync(List<SavedPartition> partitions, List<Extent> extents)
     {
         var leader = StepSender.LeaderOf(Target, partitions[0].Index);

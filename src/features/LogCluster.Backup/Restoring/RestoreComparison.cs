@@ -11,9 +11,9 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Compares the cluster with the <see cref="RestoreContents"/>, and reports what the cluster lacks. It ignores which steps were planned or
-/// executed, so it finds their omissions, also on a rerun. Settings and groups change in ordinary operation, so for a topic that has
-/// survived, or whose retention was resumed, those differences are only notes. An instance serves one comparison.
+/// Compares the cluster with the <see cref="RestoreContents"/>, and reports anything missing. The comparison is independent of the plan and
+/// its execution, so it detects their omissions, even on a rerun. For surviving topics, or after retention resumes, differences in settings
+/// and groups are only notes, because normal operation changes both. Single use.
 /// </summary>
 internal sealed class RestoreComparison(
     BackupContext node,
@@ -25,7 +25,7 @@ internal sealed class RestoreComparison(
 {
     private readonly Dictionary<string, SavedTopic> _saved = plan.Point.Topics.ToDictionary(topic => topic.Name, StringComparer.Ordinal);
 
-    /// <summary>The saved topics that the cluster has.</summary>
+    /// <summary>The saved topics that exist in the cluster, each paired with its current metadata.</summary>
     private readonly List<(SavedTopic Saved, TopicImage Found)> _topics = [];
 
     public required HashSet<(string Group, string Topic, int Partition)> Offsets { get; init; }
@@ -173,7 +173,10 @@ internal sealed class RestoreComparison(
                 && !image.IsRestoring(name)
             );
 
-    /// <summary>Checks the topics that came from another restore point, whose end offsets new records may have advanced since.</summary>
+    /// <summary>
+    /// Checks topics that were restored from an earlier restore point. It compares the saved end offsets, because new records may have
+    /// advanced the live offsets.
+    /// </summary>
     private async Task CompareEarlierRestoresAsync()
     {
         var earlier =

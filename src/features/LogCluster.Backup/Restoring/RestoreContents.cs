@@ -99,7 +99,9 @@ internal sealed class RestoreContents
 
     public IEnumerable<SavedPosition> PositionsOf(SavedTopic topic) => _positions[topic.Name].Where(position => Fits(position, topic));
 
-    /// <summary>Returns whether a committed offset belongs to this topic, and not to another one of the same name.</summary>
+    /// <summary>
+    /// Returns whether a committed offset is valid for a saved topic. Offsets of a different topic with the same name do not match.
+    /// </summary>
     public static bool Fits(SavedPosition position, SavedTopic topic) =>
         (position.TopicId.IsZero || position.TopicId == topic.Id)
         && position.Offset >= 0
@@ -110,7 +112,9 @@ internal sealed class RestoreContents
 
     public IEnumerable<SavedShare> SharesOf(QueueRecord queue) => _shares[queue.TopicId].Where(share => share.Group == queue.Resource);
 
-    /// <summary>Returns the settings of the groups that read these topics, or that are within the tenant or cluster.</summary>
+    /// <summary>
+    /// Returns the saved settings of groups that consume these topics, or that belong to the tenant or cluster being restored.
+    /// </summary>
     public IEnumerable<IGrouping<ConfigResource, ConfigRecord>> GroupSettingsOf(IEnumerable<SavedTopic> topics)
     {
         var readers = topics

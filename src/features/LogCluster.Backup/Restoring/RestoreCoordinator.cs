@@ -15,7 +15,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
     private volatile Job? _job;
     private Task _running = Task.CompletedTask;
 
-    /// <summary>The report of the last restore; null without one, or if another coordinator must resume it.</summary>
+    /// <summary>The report of the last restore; null if none has run, or if another coordinator must resume the restore.</summary>
     public BackupResponse.RestoreReport? Report => _job?.Plan.Report;
 
     public async Task<BackupResponse.RestoreReport> PreviewAsync(RestoreRequest request) =>
@@ -44,7 +44,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         return plan.Report;
     }
 
-    /// <summary>Stops the restore, and deletes the topics that are not complete. Their queues go with them.</summary>
+    /// <summary>Cancels the restore, and deletes the incompletely restored topics and their queues.</summary>
     public async Task CancelAsync()
     {
         using var turn = await _turn.AcquireAsync();
@@ -73,7 +73,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         await node.FetchImageAsync();
     }
 
-    /// <summary>Resumes retention, compaction and TTLs for those of the topics that are completely restored.</summary>
+    /// <summary>Resumes retention, compaction and TTLs for the given topics, skipping any that are not completely restored.</summary>
     public async Task ReleaseAsync(List<string> topics)
     {
         var image = await node.FetchImageAsync();

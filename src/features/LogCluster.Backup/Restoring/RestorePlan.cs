@@ -3,7 +3,7 @@ using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>The plan of one restore. Its report is first the preview, and then shows the progress.</summary>
+/// <summary>The plan of one restore. Its report serves as the preview before execution, and tracks progress during execution.</summary>
 internal sealed record RestorePlan(
     RestoreRequest Request,
     string Address,
@@ -31,13 +31,13 @@ internal sealed record RestorePlan(
     /// <summary>The schema id to reserve at the end of a restored registry topic; 0 for none.</summary>
     public int ReservedSchemaId { get; set; }
 
-    /// <summary>Users, ACLs and quotas.</summary>
+    /// <summary>The users, ACLs and quotas to restore.</summary>
     public List<IMetadataRecord> Access { get; } = [];
 
-    /// <summary>The settings for all brokers.</summary>
+    /// <summary>The cluster-wide broker settings to restore.</summary>
     public List<(string Key, string? Value)> BrokerSettings { get; } = [];
 
-    /// <summary>The schemas to restore; null if the registry lacks none.</summary>
+    /// <summary>The schemas to restore; null if the registry already contains them all.</summary>
     public SchemaRestore? Schemas { get; set; }
 
     public RestorePoint Point => Selection.Point;
@@ -45,14 +45,17 @@ internal sealed record RestorePlan(
     /// <summary>Returns whether the report already shows a failure or a name conflict for a saved topic or queue.</summary>
     public bool HasFailed(Uuid savedId) => Items.GetValueOrDefault(savedId) is { Problem.Length: > 0 };
 
-    /// <summary>Reports what the cluster lacks. It replaces the list, which responses read concurrently.</summary>
+    /// <summary>
+    /// Adds differences between the cluster and the restore point to the report. The list is copied, because responses read it
+    /// concurrently.
+    /// </summary>
     public void AddDifferences(params IEnumerable<string> sentences)
     {
         lock (Report.Items)
             Report.Differences = [.. Report.Differences.Union(sentences, StringComparer.Ordinal)];
     }
 
-    /// <summary>Adds sentences for the operator to a running restore.</summary>
+    /// <summary>Adds operator notes to the report of a running restore.</summary>
     public void AddNotes(params IEnumerable<string> sentences)
     {
         lock (Report.Items)
@@ -84,12 +87,12 @@ internal sealed record PlannedTopic(
 
 /// <summary>A queue that a restore declares.</summary>
 /// <param name="Target">The queue with its new id and names.</param>
-/// <param name="Topic">Null if the queue reads a topic that the cluster still has.</param>
+/// <param name="Topic">The topic to restore for the queue; null if its topic still exists in the cluster.</param>
 internal sealed record PlannedQueue(QueueRecord Saved, QueueRecord Target, PlannedTopic? Topic, BackupResponse.RestoreItem Item)
 {
-    /// <summary>The hidden copies of delay queues that deliver its delayed messages.</summary>
+    /// <summary>The hidden delay queue copies that deliver this queue's delayed messages.</summary>
     public List<PlannedQueue> Copies { get; } = [];
 
-    /// <summary>Whether one of its delay queues cannot be copied.</summary>
+    /// <summary>Whether delayed messages may be missing, because a delay queue that feeds this queue cannot be copied.</summary>
     public bool HasDelayGaps { get; set; }
 }

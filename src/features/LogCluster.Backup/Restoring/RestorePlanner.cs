@@ -12,8 +12,8 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Compares a restore point with the cluster, and plans what is missing. It changes nothing. A request that cannot be served throws
-/// <see cref="InvalidDataException"/>. An instance serves one request.
+/// Compares a restore point with the cluster, and plans the restore of the missing resources. It does not modify the cluster. A request
+/// that cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
 internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCache? topology, RestorePlan plan)
 {
@@ -60,7 +60,10 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         plan.Report.Notes.Add($"Warning: the restore point is unauthenticated, because {fault}.");
     }
 
-    /// <summary>Rejects a restore that cannot fit. Tiered topics move to their bucket, and resumed topics were checked before.</summary>
+    /// <summary>
+    /// Rejects a restore that exceeds the available disk space. Skips tiered topics, which offload to object storage, and resumed topics,
+    /// which were already checked.
+    /// </summary>
     private async Task CheckSpaceAsync(StepSender steps)
     {
         var topics = plan.Topics.FindAll(topic =>
@@ -166,7 +169,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     }
 
     /// <summary>Plans the restore of one topic under the given name.</summary>
-    /// <param name="dueTopic">For the exchange topic of a delay queue, the name with which its target is restored.</param>
+    /// <param name="dueTopic">The restored name of the target topic, if this is a delay queue's exchange topic.</param>
     private PlannedTopic? PlanTopic(SavedTopic topic, string name, BackupResponse.RestoreItem item, Uuid? queueId, string? dueTopic = null)
     {
         item.Partitions += topic.Partitions.Count;
@@ -214,7 +217,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         return target;
     }
 
-    /// <summary>Plans the delay queues of the missing delayed exchanges on the routes of the selected queues.</summary>
+    /// <summary>Plans the restore of a delay queue for each missing delayed exchange that the selected queues' routes use.</summary>
     private void PlanDelayedExchanges()
     {
         foreach (var exchange in plan.Contents.Exchanges)
@@ -262,9 +265,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     }
 
     /// <summary>
-    /// Plans a hidden copy of each delay queue that may have messages for a queue, unless that delay queue is itself being restored. The
-    /// copy delivers only those messages, and deletes itself afterwards. The queue gets a new serial, so that no other delay queue
-    /// delivers the same envelopes.
+    /// Plans the restore of a queue's delayed messages, using a hidden copy of each relevant delay queue that is not itself being restored.
+    /// Each copy delivers only this queue's messages, then deletes itself. The queue receives a new serial number, so that no other delay
+    /// queue delivers the same messages.
     /// </summary>
     private void PlanDelayedMessages(QueueRecord saved, QueueRecord target)
     {
@@ -326,7 +329,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             ? $"this restore point lacks part of the topic {behind}. Choose an earlier one with --at"
         : null;
 
-    /// <summary>Directs a copy of a delay queue's exchange topic to the copy of its target.</summary>
+    /// <summary>Rewrites the binding of a copied delay queue, so that due messages go to the copy's own target topic.</summary>
     private static void Rebind(ConfigRecord bindings, string dueTopic)
     {
         bindings.Value = dueTopic;
@@ -363,7 +366,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     }
 
     /// <summary>
-    /// Plans the committed offsets. The lower of a saved and a surviving offset wins, because the results in between may be lost.
+    /// Plans the committed offsets to restore. If a group still has an offset, the lower offset wins, because the output produced in
+    /// between may be lost.
     /// </summary>
     private void PlanPositions(IEnumerable<SavedPosition> present)
     {

@@ -5,22 +5,22 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Finds the backup and the restore point for a restore: the newest one at or before its time that has all of the wanted topics. A request
-/// that cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
+/// Selects the backup and its newest restore point that contains all requested topics, at or before the requested time. A request that
+/// cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
-/// <param name="notes">Gets sentences for the operator.</param>
+/// <param name="notes">Receives notes for the operator.</param>
 internal sealed class RestorePointSelector(BackupContext node, RestoreRequest request, List<string> notes)
 {
     private const int ChoicesMax = 10;
 
     private List<RestorePointName> _names = [];
 
-    /// <summary>Describes the better restore points that were missing or corrupt.</summary>
+    /// <summary>Messages about restore points that would have been preferred, but were missing or corrupt.</summary>
     public List<string> Differences { get; } = [];
 
     public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
 
-    /// <summary>The value of <c>restore.source</c>, by which a repeated restore knows its own topics.</summary>
+    /// <summary>Builds the <c>restore.source</c> value, which lets a repeated restore recognize the topics that it created.</summary>
     public static string SourceOf(BackupArchive archive, RestorePoint point, SavedTopic topic) =>
         $"{new RestoreOrigin(archive.Id, point.TimeMs, topic.Id)}";
 
@@ -35,8 +35,9 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     }
 
     /// <summary>
-    /// Requires <c>--at</c> if the name was reused after a deletion. A running client recreates a topic or queue within seconds, so the
-    /// newest one is rarely the wanted one. A topic that a restore has created is the operator's earlier choice.
+    /// Requires <c>--at</c> if a topic or queue was deleted and then recreated under the same name. Running clients recreate them within
+    /// seconds, so the newest version is rarely the intended one. Topics created by a restore are exempt, because the operator already
+    /// chose them.
     /// </summary>
     private void RequireUnambiguous(Selection chosen)
     {
@@ -93,9 +94,9 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         };
 
     /// <summary>
-    /// Returns whether this cluster's own backup serves a request that names a shared repository. A replacement cluster's backup does not:
-    /// it is newer than all others, and contains no records that the cluster lacks. If it does contain such records, they may come
-    /// from a client that connected before the restore, so the operator must choose while a predecessor's topics are missing too.
+    /// Returns whether to restore from this cluster's own backup in a shared repository. A replacement cluster's backup is skipped if it
+    /// contains no records that the cluster lacks, although it is the newest. Any such records may come from a client that connected before
+    /// the restore. The operator must then choose, if a predecessor's topics are also missing.
     /// </summary>
     private async Task<bool> PrefersOwnAsync(
         BackupArchive own,
@@ -178,7 +179,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
             );
     }
 
-    /// <summary>Finds the restore point of an interrupted restore, so that it resumes from the same one; null if there is none.</summary>
+    /// <summary>Finds the restore point from which an interrupted restore must resume; null if there is none.</summary>
     private async Task<Selection?> FindInterruptedAsync(BackupArchive archive)
     {
         var image = node.Image;

@@ -77,7 +77,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             );
     }
 
-    /// <summary>Pauses TTLs and retention for restored queues whose topic still exists, until the operator releases them.</summary>
+    /// <summary>Pauses TTLs and retention for restored queues whose topic still exists, until the operator resumes them.</summary>
     private async Task SuspendExpiryAsync()
     {
         foreach (var queue in Queues.Where(queue => queue.Topic is null && node.Image.RestoreSourceOf(queue.Target.Topic) is null))
@@ -235,7 +235,10 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             node.Log.LogTopicRestored(names, plan.Archive.Repository);
     }
 
-    /// <summary>Records the gaps of a delay queue's copy with the restored queue, because the copy deletes itself.</summary>
+    /// <summary>
+    /// Records on each restored queue whether its delay queue copies had gaps. The copies cannot store this, because they delete
+    /// themselves.
+    /// </summary>
     private async Task RecordDelayGapsAsync(MetadataImage image)
     {
         var incomplete =
@@ -260,8 +263,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     }
 
     /// <summary>
-    /// A queue and its copies of delay queues are restored together or not at all. A copy without its queue would discard the due
-    /// messages, and a queue without its copy would look complete after <c>restore cancel</c>.
+    /// Propagates a restore failure between a queue and its delay queue copies, so that they are restored together or not at all. A copy
+    /// without its queue would discard the due messages, and a queue without its copy would look complete after <c>restore cancel</c>.
     /// </summary>
     private void FailQueueWithItsCopies()
     {

@@ -5,7 +5,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>Retries the actions of a restore through elections and short object store outages. Thread-safe.</summary>
 /// <param name="stop">Ends the restore with <see cref="OperationCanceledException"/>, as does losing the coordinator role.</param>
-/// <param name="report">Shows why an action waits.</param>
+/// <param name="report">Receives the reason for the current retry.</param>
 internal sealed class Retries(BackupContext node, BackupResponse.RestoreReport report, CancellationToken stop)
 {
     private static readonly TimeSpan TimeMax = TimeSpan.FromMinutes(2);

@@ -7,14 +7,16 @@ using LogCluster.StateMachines;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Restores the schemas of the restored records when <c>_schemas</c> itself is not restored. It covers the subjects of the restored topics,
-/// and the subjects of no topic, which any record may use.
+/// Restores the schemas that restored records require, when <c>_schemas</c> itself is not restored. It includes the restored topics'
+/// subjects, and subjects not tied to a topic, which any record may use.
 /// </summary>
 internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 {
     private const int BatchBytesMax = 500_000;
 
-    /// <summary>The ids to skip, because the source may have assigned them after the restore point, and producers cache ids.</summary>
+    /// <summary>
+    /// The number of schema ids to skip. The source cluster may have assigned them after the restore point, and producers cache ids.
+    /// </summary>
     private const int IdGap = 10_000;
 
     private static readonly string Remedy = $"restore into an empty cluster, or without schemas: --except {RegistryCall.Topic}";

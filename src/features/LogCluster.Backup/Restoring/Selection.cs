@@ -8,7 +8,7 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// The topics and queues that a request selects from a restore point. A queue includes its topics, and a topic its queues.
+/// The topics and queues that a request selects from a restore point. Selecting a queue also selects its topics, and vice versa.
 /// </summary>
 internal sealed class Selection
 {
@@ -55,7 +55,7 @@ internal sealed class Selection
         where TopicsOf(queue).Contains(topic.Name, StringComparer.Ordinal) && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name)
         select topic;
 
-    /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
+    /// <summary>The saved schema registry topic; null if it is absent from the restore point or excluded by the request.</summary>
     public SavedTopic? Schemas =>
         Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name));
 
@@ -72,7 +72,7 @@ internal sealed class Selection
                 : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
         );
 
-    /// <summary>The other losses before this restore point that affect the selection.</summary>
+    /// <summary>The data losses before this restore point that affect the selection, excluding the deletions in <c>Deleted</c>.</summary>
     public IEnumerable<Loss> Losses =>
         Point.Losses.Where(loss =>
             loss.Topic.Length > 0 ? Topics.Exists(topic => topic.Name == loss.Topic) : IsWide || loss.BackupId.Length > 0
@@ -81,7 +81,7 @@ internal sealed class Selection
     public static IEnumerable<string> TopicsOf(QueueRecord queue) =>
         queue.DelayTopic.Length > 0 ? [queue.Topic, queue.DelayTopic] : [queue.Topic];
 
-    /// <summary>Whether a name of a topic or a group is within the tenant or the cluster.</summary>
+    /// <summary>Returns whether a topic or group name is in the scope of a tenant or full-cluster restore.</summary>
     public bool Covers(string name) =>
         Scope == RestoreScope.All
         || (Scope == RestoreScope.Tenant && name.StartsWith(Tenants.PrefixOf(_request.Name), StringComparison.Ordinal));

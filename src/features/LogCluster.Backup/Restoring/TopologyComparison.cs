@@ -3,7 +3,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>Looks up the exchanges, bindings and policies of the <see cref="RestoreContents"/> in the cluster.</summary>
+/// <summary>
+/// Compares the exchanges, bindings and policies in the <see cref="RestoreContents"/> with the cluster's current topology.
+/// </summary>
 /// <param name="topology">Null in a cluster without AMQP.</param>
 internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, TopologyCache? topology)
 {
@@ -11,7 +13,7 @@ internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, 
 
     private SavedTopology Saved => Contents.Topology;
 
-    /// <summary>Describes what the cluster lacks, one sentence each.</summary>
+    /// <summary>Returns one sentence for each part of the saved topology that is missing from the cluster.</summary>
     public IEnumerable<string> FindDifferences() =>
         [
             .. from exchange in Contents.Exchanges
@@ -33,7 +35,9 @@ internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, 
             select $"The dead-letter {queue} is missing, so its dead letters are discarded. Restore it with logctl restore queue.",
         ];
 
-    /// <summary>Names the missing parts that other queues may share, for the preview.</summary>
+    /// <summary>
+    /// Lists the missing exchanges, bindings and policies whose restore could affect other queues. The preview displays this list.
+    /// </summary>
     public List<string> FindSharedChanges() =>
         [
             .. from exchange in Contents.Exchanges where FindByName(exchange) is null select $"the exchange {exchange.Name}",
@@ -51,7 +55,10 @@ internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, 
     private AmqpPolicy? Find(PolicyRecord saved) =>
         topology?.Policies.Find(known => known.Identity == (saved.VirtualHost, saved.Name, saved.IsOperator));
 
-    /// <summary>Returns a saved binding with current ids; null if an end is missing, or another queue has the target's name.</summary>
+    /// <summary>
+    /// Maps a saved binding to the cluster's current ids. Returns null if its source or target is missing, or a different queue has the
+    /// target's name.
+    /// </summary>
     public BindingRecord? Translate(BindingRecord saved) =>
         Saved[saved.Target] is AmqpQueue queue && RestoreOrigin.FindQueue(queue.Record, queue.Name, topology, image) is null
             ? null

@@ -3,7 +3,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>Declares the queues, exchanges, bindings and policies of a restore, with their former owners. It replaces none.</summary>
+/// <summary>
+/// Declares the queues, exchanges, bindings and policies of a restore, with their former owners. Existing definitions are never replaced.
+/// </summary>
 internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retries retries)
 {
     /// <summary>The tolerated clock skew between brokers. Delayed messages that are due within it may arrive twice.</summary>

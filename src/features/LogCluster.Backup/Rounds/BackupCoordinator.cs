@@ -6,8 +6,9 @@ using LogCluster.Node.Logging;
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>
-/// The backup loop, which writes one restore point per round while this broker is the backup coordinator. A round starts twice per lag
-/// limit: immediately while a copy is incomplete, and with backoff after a failure. Thread-safe.
+/// The backup loop, which writes one restore point per round while this broker is the backup coordinator. The interval between rounds is
+/// half the backup lag limit. The next round starts immediately if a copy is incomplete, or after a backoff if the round failed.
+/// Thread-safe.
 /// </summary>
 /// <param name="restoringMs">Returns the time of the restore point that this broker is restoring from its own backup, if any.</param>
 internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Func<long?> restoringMs)
@@ -35,7 +36,9 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
     /// <summary>Why the last round or the last maintenance pass failed; empty if neither did.</summary>
     public string Problem => _problem.Length > 0 ? _problem : Maintenance.Problem;
 
-    /// <summary>Counts the requests for a restore point, so that a tool can wait for its own without comparing clocks.</summary>
+    /// <summary>
+    /// The numbers of requested and completed on-demand restore points. A tool uses them to await its own request without comparing clocks.
+    /// </summary>
     public (Uuid CoordinatorId, long RequestedCount, long ServedCount) Requests =>
         (_writer.Id, Volatile.Read(ref _requestedCount), Volatile.Read(ref _servedCount));
 
@@ -43,7 +46,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
     public void Wake() => _wakes.Set();
 
     /// <summary>Requests a pinned restore point.</summary>
-    /// <param name="copyAgain">These topics are copied from their start, as after damage in the store.</param>
+    /// <param name="copyAgain">The topics to upload again from the beginning, for example after repository corruption.</param>
     public void Request(IEnumerable<string> copyAgain)
     {
         foreach (var topic in copyAgain)
@@ -52,7 +55,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
         Wake();
     }
 
-    /// <summary>Runs until the node stops.</summary>
+    /// <summary>Runs backup rounds until the node stops.</summary>
     public async Task RunAsync()
     {
         using var stopping = node.Stopping.Register(_wakes.Close);
@@ -145,7 +148,10 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
         return point;
     }
 
-    /// <summary>Lets all brokers remove copied and deleted records. An unreachable broker retains them until the next round.</summary>
+    /// <summary>
+    /// Notifies all brokers that they may remove records that are backed up or deleted. An unreachable broker retains the records until the
+    /// next round.
+    /// </summary>
     private Task ReleaseAsync(List<RestorePoint.SavedTopic> copied)
     {
         var logs =

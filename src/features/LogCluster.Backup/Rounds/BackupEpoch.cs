@@ -41,21 +41,23 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     /// <summary>The newest restore point with its name; null for a new backup.</summary>
     public StoredPoint? Stored => _head is { Name: { } name } head ? new(name, head.Point) : null;
 
-    /// <summary>The current time on the clock of the newest restore point, as if no clock had jumped since.</summary>
+    /// <summary>The expected wall-clock time: the newest restore point's timestamp plus the monotonic time elapsed since.</summary>
     public long ExpectedWallClockMs => _head.WallClockAt(node.Time.MonotonicMs());
 
     /// <summary>The current steady time, which excludes clock jumps and long outages. Only the backup loop reads it.</summary>
     public long SteadyMs => ExpectedWallClockMs - SkewOf(Newest);
 
-    /// <summary>The earliest time of a restore point; -1 without one.</summary>
+    /// <summary>The timestamp of the oldest restore point; -1 if there is none.</summary>
     public long OldestMs { get; private set; } = -1;
 
-    /// <summary>The key that was in force for the last write of this epoch; empty for none.</summary>
+    /// <summary>The key that signed this epoch's last restore point; empty if it was unsigned.</summary>
     public string SigningKey { get; private set; } = "";
 
     public bool HasEnded { get; set; }
 
-    /// <summary>Whether the operator has stopped the backup since. That time must not age the restore points.</summary>
+    /// <summary>
+    /// Whether the operator has stopped the backup during this epoch. Time spent stopped must not count toward restore point age.
+    /// </summary>
     public bool WasStopped { get; set; }
 
     private RoundId OldestRound { get; set; } = new(0, 0);
@@ -140,14 +142,14 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     }
 
     /// <summary>
-    /// Returns whether no other broker can have been the coordinator since this epoch started. Otherwise a briefly fenced broker would
-    /// write restore points that sort before its successor's. Every change of a broker replaces its image object.
+    /// Returns whether this broker has provably been the only backup coordinator since the epoch started. Otherwise a briefly fenced broker
+    /// would write restore points that sort before its successor's. Every change of a broker replaces its image object.
     /// </summary>
     public bool IsCurrent() => node.IsCoordinator && CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
 
     /// <summary>
-    /// Returns whether the epoch can continue. It cannot if the repository has lost the newest restore point, or if another writer has
-    /// added one that would hide those of this epoch.
+    /// Returns whether this epoch can write more restore points. Returns false if its newest restore point is missing, or if another
+    /// writer's restore point would supersede this epoch's.
     /// </summary>
     public async Task<bool> CanContinueAsync()
     {
@@ -162,16 +164,16 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
 
     public RoundId NextRound() => new(number, ++_roundCount);
 
-    /// <summary>Notes which restore points the repository still contains.</summary>
+    /// <summary>Updates the oldest restore point's time and round from a repository listing.</summary>
     public void OnListed(List<RestorePointName> names)
     {
         if (names.Count > 0)
             (OldestMs, OldestRound) = (names.Min(name => name.TimeMs), names[0].Round);
     }
 
-    /// <summary>Adds the writer and the history to a restore point, and writes it.</summary>
+    /// <summary>Writes a restore point, after adding the writer id and the history.</summary>
     /// <param name="monotonicMs">The monotonic clock at the time of the restore point.</param>
-    /// <param name="isRequested">An operator waits for a complete restore point, which is then pinned.</param>
+    /// <param name="isRequested">Whether an operator requested the restore point, which is pinned if complete.</param>
     public async Task WriteAsync(RoundId round, RestorePoint point, long monotonicMs, bool isRequested)
     {
         var (written, previous, _) = _head;

@@ -17,7 +17,9 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     private const int PassesPerRetention = 16;
     private const long IntervalMsMax = 6 * TimeSpan.MillisecondsPerHour;
 
-    /// <summary>The interval after a failure. A failed write is also assumed to take effect within this time, or never.</summary>
+    /// <summary>
+    /// The retry interval after a failed maintenance pass. A failed write is also assumed to take effect within this time, or never.
+    /// </summary>
     private const long RetryMs = 2 * TimeSpan.MillisecondsPerMinute;
 
     private readonly RestoreLocks _locks = new(node.Time);
@@ -41,13 +43,15 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// <summary>Why the last pass failed; empty if it did not.</summary>
     public string Problem => _problem;
 
-    /// <summary>Whether the latest complete restore point has lost objects that are not uploaded again yet.</summary>
+    /// <summary>Whether the latest complete restore point references missing objects that have not been uploaded again yet.</summary>
     public bool IsDamaged => !_damaged.IsEmpty || _isHealing;
 
-    /// <summary>The number of objects that retained restore points lacked in the last pass.</summary>
+    /// <summary>The number of objects that retained restore points reference but that the last pass found missing.</summary>
     public int MissingCount { get; private set; }
 
-    /// <summary>Returns the topics that the next round starts from: with repacked extents, and without unusable copies.</summary>
+    /// <summary>
+    /// Returns the saved topics on which the next round builds, after applying finished repacks and discarding unusable copies.
+    /// </summary>
     /// <param name="copyAgain">The topics that an operator wants copied from their start.</param>
     public async Task<List<SavedTopic>> PrepareAsync(BackupEpoch epoch, List<string> copyAgain)
     {
@@ -87,7 +91,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         return [.. topics.Values];
     }
 
-    /// <summary>Discards the results that a written restore point has adopted.</summary>
+    /// <summary>Clears the pending maintenance results that a newly written restore point includes.</summary>
     public void OnWritten(RestorePoint previous, RestorePoint point)
     {
         for (; _adoptedCount > 0; _adoptedCount--)
@@ -116,7 +120,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         return !IsDamaged;
     }
 
-    /// <summary>Starts a pass if one is due.</summary>
+    /// <summary>Starts a background maintenance pass if one is due.</summary>
     public void StartIfDue(BackupEpoch epoch, RoundOutcome outcome)
     {
         var now = new PassStart(node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
@@ -180,7 +184,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         }
     }
 
-    /// <summary>Collects garbage, and reports missing objects. Returns why a deletion has failed; null if none has.</summary>
+    /// <summary>Collects garbage, and reports missing objects. Returns the error of a failed deletion, or null.</summary>
     private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Pass pass)
     {
         var (collector, newest) = (new GarbageCollector(epoch.Archive), retention.Newest);
@@ -285,7 +289,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         public sealed record Stalled(RoundId Round, long SinceMs) : WriteState;
     }
 
-    /// <summary>The plan of one pass.</summary>
+    /// <summary>The kind of work that one maintenance pass performs.</summary>
     private abstract record Pass
     {
         /// <summary>Returns the round before which unreferenced objects are garbage.</summary>
@@ -300,10 +304,13 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         /// <summary>Collects garbage, and then repacks.</summary>
         public sealed record Full : Pass;
 
-        /// <summary>Only collects garbage. It retains the last repack, because a failed write that references it may take effect.</summary>
+        /// <summary>
+        /// A pass that only collects garbage. It retains the last repack's objects, because a failed write that references them may still
+        /// take effect.
+        /// </summary>
         public sealed record FreeSpace(RoundId? RetainedRepack) : Pass;
 
-        /// <summary>Also deletes the packs of failed rounds, whose writes can no longer take effect.</summary>
+        /// <summary>A pass that collects garbage, including the packs of failed rounds whose writes can no longer take effect.</summary>
         public sealed record DiscardFailedRounds(RoundId Before) : Pass;
     }
 }

@@ -6,10 +6,10 @@ namespace LogCluster.Backup.Rounds;
 /// <summary>Reports the age of the backup, for the cluster and for each topic. Thread-safe.</summary>
 internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordinator)
 {
-    /// <summary>When this broker became the coordinator, or the backup got its address, on the monotonic clock.</summary>
+    /// <summary>The monotonic time at which this broker became the backup coordinator, or the repository address was set.</summary>
     public long SinceMs { get; set; } = node.Time.MonotonicMs();
 
-    /// <summary>The age of the last complete restore point. Without one, it is the time for which the cluster has tried.</summary>
+    /// <summary>The age of the last complete restore point. If none exists, the time since backup attempts began.</summary>
     public long AgeMs =>
         coordinator.Epoch switch
         {
@@ -19,7 +19,7 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         };
 
     /// <summary>Returns the backup status for an operator.</summary>
-    /// <param name="isVisible">Whether the caller may know a topic. The empty name stands for cluster-wide information.</param>
+    /// <param name="isVisible">Returns whether the caller may see a topic. An empty name represents cluster-wide information.</param>
     public BackupResponse.BackupStatus Describe(Func<string, bool> isVisible)
     {
         var requests = coordinator.Requests;
@@ -62,7 +62,9 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         };
     }
 
-    /// <summary>Returns an age that a clock jump can only increase.</summary>
+    /// <summary>
+    /// Returns the age of a backup timestamp in milliseconds. A clock jump may overstate the age, but never understates it.
+    /// </summary>
     private long AgeOf(long timeMs, BackupEpoch epoch)
     {
         var newestMs = epoch.Newest.TimeMs;

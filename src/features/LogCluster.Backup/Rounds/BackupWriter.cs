@@ -5,12 +5,12 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>
-/// Identifies this process as the writer of restore points. It registers in the cluster metadata before it writes, so a restore point from
-/// an unknown writer comes from a clone of the cluster, or from a future that a disk rollback has undone. Only the backup loop uses it.
+/// Identifies this process as a restore point writer, and registers it in the cluster metadata before it writes. An unknown writer
+/// therefore indicates a cloned cluster, or a rollback of this cluster's disks. Only the backup loop uses this class.
 /// </summary>
 internal sealed class BackupWriter(BackupContext node)
 {
-    /// <summary>The number of recent writers to remember, in case a delayed restore point of theirs appears.</summary>
+    /// <summary>The number of recent writers to remember, so that their delayed restore points are still recognized.</summary>
     private const int WriterCountMax = 16;
 
     private string _lastKey = "";
@@ -19,12 +19,17 @@ internal sealed class BackupWriter(BackupContext node)
 
     public string CopyId => node.Config.RemoteLogStorageCopyId ?? "";
 
-    /// <summary>Returns whether another copy of this cluster has written a restore point. The metadata must be newer than it.</summary>
+    /// <summary>
+    /// Returns whether a clone of this cluster wrote the restore point. This node's metadata must be newer than the restore point.
+    /// </summary>
     public bool IsForeign(RestorePoint point) =>
         point.Writer.Length > 0
         && (!node.Config.BackupWriters.Contains(point.Writer, StringComparer.Ordinal) || (CopyId.Length > 0 && CopyId != point.CopyId));
 
-    /// <summary>Adds this process to the writers. The list operations are atomic, so competing coordinators lose no entry.</summary>
+    /// <summary>
+    /// Registers this process as a backup writer in the cluster metadata. The list operations are atomic, so competing coordinators lose no
+    /// entry.
+    /// </summary>
     public async Task RegisterAsync(RestorePoint newest)
     {
         if (!node.Config.BackupWriters.Contains($"{Id}", StringComparer.Ordinal))

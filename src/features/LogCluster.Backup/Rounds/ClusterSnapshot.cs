@@ -31,12 +31,13 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
     private readonly RestorePoint _point = new() { TimeMs = timeMs, CompleteMs = previous.CompleteMs };
 
     /// <summary>
-    /// The configuration at the start of the round. Both marks must select the same topics, even if the patterns change between them.
+    /// The configuration at the start of the round. Both offset captures must select the same topics, even if the topic patterns change
+    /// between them.
     /// </summary>
     private readonly NodeConfig _config = node.Config;
     private bool _hasProgress;
 
-    /// <summary>Returns the restore point, which lacks the new records, and the metadata that belongs to it.</summary>
+    /// <summary>Captures a restore point and its matching metadata image. New records are uploaded and added later.</summary>
     public async Task<(RestorePoint Point, MetadataImage Image)> TakeAsync()
     {
         RequireMemory();
@@ -120,7 +121,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
             );
     }
 
-    /// <summary>Groups the missing markers by topic. Throws <see cref="IOException"/> if committed offsets lack one.</summary>
+    /// <summary>
+    /// Groups missing transaction markers by topic. Throws <see cref="IOException"/> if a marker is missing from <c>__consumer_offsets</c>.
+    /// </summary>
     private static ILookup<string, string> ByTopic(AwaitMarkersResponse[] shards)
     {
         var problems = shards
@@ -142,7 +145,10 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         && image.FindTopic(asked.Id) is { } now
         && asked.Partitions.Any(one => one.Value.LeaderEpoch != now.Partitions[one.Key].LeaderEpoch);
 
-    /// <summary>Reads the definitions last, so that they include the target queue of every message that has left its source.</summary>
+    /// <summary>
+    /// Reads the queue states, then the definitions. This order ensures that the definitions include the target queue of every message
+    /// already forwarded.
+    /// </summary>
     private async Task ReadQueuesAsync(MetadataImage image)
     {
         await ReadSharesAsync(image);
@@ -159,7 +165,8 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         node.Failpoints.WaitsForMarkers ? await steps.SendToShardsAsync(SystemTopic.Transactions, image, RpcCalls.AwaitMarkers) : [];
 
     /// <summary>
-    /// Aligns the restore point with the topics and partitions of an image. Entries are shared with the previous one until replaced.
+    /// Updates the restore point's topics and partitions to match a metadata image. Unchanged entries are shared with the previous restore
+    /// point.
     /// </summary>
     private void FollowTopics(MetadataImage image)
     {

@@ -3,16 +3,18 @@ using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Rounds;
 
-/// <summary>Records what a new restore point has lost since its predecessor, and pins the restore points that still contain it.</summary>
+/// <summary>
+/// Records the data that disappeared between two consecutive restore points, and pins the restore points that still contain that data.
+/// </summary>
 internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
 {
     private readonly Definitions _before = Definitions.Of(previous);
     private readonly Definitions _after = Definitions.Of(next);
 
     /// <summary>Records the deletions and losses in the new restore point.</summary>
-    /// <param name="oldestMs">Entries for earlier restore points are dropped.</param>
+    /// <param name="oldestMs">The cutoff time; entries for earlier restore points are dropped.</param>
     /// <param name="steadyMs">The steady time of the new restore point.</param>
-    /// <param name="keepMs">A reference to another backup is dropped at this age.</param>
+    /// <param name="keepMs">The age at which a reference to another backup is dropped.</param>
     public void Record(long oldestMs, long steadyMs, long keepMs)
     {
         next.Losses.AddRange(previous.Losses);

@@ -36,10 +36,10 @@ public sealed class BackupContext
     public required CoordinatorTopic ShareStateTopic { get; init; }
     public required RepositoryCache Repositories { get; init; }
 
-    /// <summary>The pool for records being backed up or restored. When it is exhausted, the transfers take turns.</summary>
+    /// <summary>The memory pool for records being backed up or restored. Transfers wait when it is exhausted.</summary>
     public required MemoryBudget Memory { get; init; }
 
-    /// <summary>The pools of the stored state that each restore point copies: groups and AMQP declarations.</summary>
+    /// <summary>The memory pools for group state and AMQP declarations, both of which are copied into each restore point.</summary>
     public required IReadOnlyList<MemoryBudget> StatePools { get; init; }
 
     public required BackupFailpoints Failpoints { get; init; }
@@ -113,7 +113,7 @@ public sealed class BackupContext
         return Image.NextOffset >= offset ? Image : throw new IOException($"the metadata of broker {Self} is behind");
     }
 
-    /// <summary>Changes settings, and waits until this node knows them. A null value removes its key.</summary>
+    /// <summary>Changes settings, and waits until this node has applied the change. A null value deletes the setting.</summary>
     internal Task ConfigureAsync(IEnumerable<ConfigResource> resources, params IEnumerable<(string Key, string? Value)> settings) =>
         ConfigureAsync(resources, ConfigOperation.Set, settings);
 

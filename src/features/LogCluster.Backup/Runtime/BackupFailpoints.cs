@@ -8,28 +8,37 @@ public sealed record BackupFailpoints
     public static readonly BackupFailpoints None = new();
 
     /// <summary>
-    /// Reads consumer progress before marking log ends. Otherwise an offset may be ahead of the records that it produced.
+    /// Whether consumer progress is read before log end offsets are captured. Otherwise an offset may be ahead of the records that it
+    /// produced.
     /// </summary>
     public bool ReadsProgressFirst { get; init; } = true;
 
-    /// <summary>Waits for the markers of acknowledged commits. Otherwise a restore aborts those transactions.</summary>
+    /// <summary>
+    /// Whether a backup waits for the transaction markers of acknowledged commits. Otherwise a restore aborts those transactions.
+    /// </summary>
     public bool WaitsForMarkers { get; init; } = true;
 
-    /// <summary>Aborts restored open transactions. They have no coordinator, and would block read_committed consumers forever.</summary>
+    /// <summary>
+    /// Whether a restore aborts open transactions. They have no coordinator, and would block read_committed consumers forever.
+    /// </summary>
     public bool AbortsOpenTransactions { get; init; } = true;
 
     /// <summary>
-    /// Rewinds a restored exchange to its state offset. Its last state has old topic ids, and may be ahead of its targets.
+    /// Whether a restore rewinds each exchange to its captured state offset. The exchange's latest state has old topic ids, and may be
+    /// ahead of its targets.
     /// </summary>
     public bool RewindsExchanges { get; init; } = true;
 
-    /// <summary>Pauses commits while log ends are marked. Otherwise a restore point may contain a part of a transaction.</summary>
+    /// <summary>
+    /// Whether transaction commits are paused while log end offsets are captured. Otherwise a restore point may contain a part of a
+    /// transaction.
+    /// </summary>
     public bool PausesCommits { get; init; } = true;
 
-    /// <summary>Preserves the extents that were uploaded during a repack. Otherwise adopting the repack loses their records.</summary>
+    /// <summary>Whether extents uploaded during a repack are preserved. Otherwise adopting the repack loses their records.</summary>
     public bool RebasesRepacks { get; init; } = true;
 
-    /// <summary>Retains replaced packs while an older restore point references them.</summary>
+    /// <summary>Whether garbage collection retains replaced packs that older restore points still reference.</summary>
     public bool MarksOlderPoints { get; init; } = true;
 
     /// <summary>The part that a restore omits without reporting it; null for none.</summary>
@@ -38,7 +47,7 @@ public sealed record BackupFailpoints
     /// <summary>The length of a day for thinning restore points, so that a test need not simulate weeks.</summary>
     public long DayMs { get; init; } = TimeSpan.MillisecondsPerDay;
 
-    /// <summary>Runs after the end of a log is marked, so that a test can delay the marks of the remaining logs.</summary>
+    /// <summary>A hook that runs after each log end offset is captured, so that a test can delay the remaining captures.</summary>
     public Func<TopicPartition, Task> AfterEndMark { get; init; } = _ => Task.CompletedTask;
 }
 

@@ -34,7 +34,9 @@ internal sealed class Definitions(List<IMessage> all)
         ]);
     }
 
-    /// <summary>As <see cref="OpenTopologyAsync"/>, but null in a cluster without AMQP.</summary>
+    /// <summary>
+    /// Returns the up-to-date topology cache, as <see cref="OpenTopologyAsync"/> does, or null if the cluster does not use AMQP.
+    /// </summary>
     public static async Task<TopologyCache?> FindTopologyAsync(BackupContext node) =>
         node.Image.FindTopic(SystemTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
 

@@ -3,7 +3,7 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Backup.Runtime;
 
 /// <summary>Caches one object store client per repository address. Only administrators can add addresses. Thread-safe.</summary>
-/// <param name="stop">Fails all their calls.</param>
+/// <param name="stop">Fails all object store calls when cancelled.</param>
 public sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
 {
     private readonly Dictionary<BucketAddress, IObjectStore> _stores = [];

@@ -4,7 +4,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Runtime;
 
-/// <summary>Identifies the saved topic from which a topic was restored. Unlike <c>restore.source</c>, it survives the release.</summary>
+/// <summary>
+/// Identifies the saved topic from which a topic was restored. Unlike <c>restore.source</c>, the origin remains after retention is resumed.
+/// </summary>
 /// <param name="HasGaps">The restore has skipped damaged objects.</param>
 /// <param name="HasDelayGaps">The restore has omitted delayed messages, which may belong to this queue.</param>
 internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId, bool HasGaps = false, bool HasDelayGaps = false)
@@ -25,7 +27,7 @@ internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId,
     public static IEnumerable<RestoreOrigin> OfIncomplete(MetadataImage image) =>
         image.Topics.Keys.Where(image.IsRestoring).Select(name => Of(name, image)).OfType<RestoreOrigin>();
 
-    /// <summary>Returns whether the cluster has a saved topic under this name, because it has survived or was restored.</summary>
+    /// <summary>Returns whether the named topic is the original saved topic or a restored copy of it.</summary>
     public static bool IsPresent(string name, Uuid savedId, MetadataImage image) =>
         image.FindTopic(name)?.Id == savedId || Of(name, image)?.TopicId == savedId;
 
@@ -40,7 +42,10 @@ internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId,
         return found is not null && IsPresent(found.Record.Topic, saved.TopicId, image) ? found : null;
     }
 
-    /// <summary>Returns whether the cluster has a deleted item again. A surviving topic does not prove that its queue exists.</summary>
+    /// <summary>
+    /// Returns whether a deleted topic or queue exists in the cluster again. A queue does not count merely because its original topic
+    /// survived.
+    /// </summary>
     public static bool IsRecovered(RestorePoint.DeletedItem item, MetadataImage image) =>
         IsPresent(item.Topic, item.TopicId, image) && (item.VirtualHost.Length == 0 || image.FindTopic(item.TopicId) is null);
 

@@ -24,7 +24,10 @@ internal sealed class SavedMetadata(BackupContext node)
     /// <summary>The last encrypted credentials, cached because key derivation is slow.</summary>
     private (object? Users, string? Key, byte[] Box) _sealed = (null, null, []);
 
-    /// <summary>Decodes the unencrypted records. It drops those that no backup writes there, such as forged credentials.</summary>
+    /// <summary>
+    /// Decodes a restore point's unencrypted metadata records. Drops records that backups never store unencrypted, such as forged
+    /// credentials.
+    /// </summary>
     public static List<IMetadataRecord> RecordsOf(RestorePoint point) =>
         point.Metadata.ConvertAll(MetadataRecordCodec.Read).FindAll(IsSaved);
 

@@ -160,8 +160,8 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>
-    /// Adapts saved queue notes to the restored log. In-flight dead letters are resent, because their targets have new ids. Every
-    /// unacknowledged message counts as redelivered, because it may have been delivered after the restore point.
+    /// Adapts a queue's saved delivery state to the restored log. In-flight dead letters are resent, because their targets have new ids.
+    /// Every unacknowledged message counts as redelivered, because it may have been delivered after the restore point.
     /// </summary>
     private static QueueNotes Translate(QueueNotes saved)
     {

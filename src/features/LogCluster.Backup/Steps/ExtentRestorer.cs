@@ -11,7 +11,7 @@ internal sealed class ExtentRestorer(BackupContext node)
     /// <summary>The time after which a step returns its progress, so that a slow store causes no RPC timeout.</summary>
     private static readonly TimeSpan StepTimeMax = TimeSpan.FromSeconds(5);
 
-    /// <summary>Appends the extents that continue each log. A partition stops at its first damaged extent.</summary>
+    /// <summary>Appends the next extents to each restored log. A partition stops at its first corrupt extent.</summary>
     public async Task<RestoreExtentsResponse> AppendAsync(RestoreExtentsRequest request)
     {
         var (response, startedAt, uncheckedBytes) = (new RestoreExtentsResponse(), node.Time.GetTimestamp(), SpaceCheckBytes);

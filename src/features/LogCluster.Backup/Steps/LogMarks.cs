@@ -6,14 +6,16 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Records the offsets of this leader's logs for a restore point, and holds back retention until they are copied. Thread-safe.
+/// Captures the offsets of this leader's logs for a restore point, and delays retention until their records are backed up. Thread-safe.
 /// </summary>
 internal sealed class LogMarks(BackupContext node)
 {
     /// <summary>The minimum amount of obsolete data that justifies copying a log again.</summary>
     private static int GarbageBytesMin => Knob.Of(16 << 20);
 
-    /// <summary>Whether the log still has the record that was its last one at the mark (KIP-101).</summary>
+    /// <summary>
+    /// Returns whether the log still matches the captured end offset and its leader epoch, and so has not diverged (KIP-101).
+    /// </summary>
     public static bool HasEndOf(SavedPartition saved, PartitionLog log) =>
         saved.EndOffset <= log.LogEndOffset
         && (
@@ -22,8 +24,9 @@ internal sealed class LogMarks(BackupContext node)
         );
 
     /// <summary>
-    /// Returns whether compaction since the mark may have removed a tombstone or marker, from this offset on, for records already backed
-    /// up. Each compaction raises the compacted offset, and each replica compacts by itself.
+    /// Returns whether compaction since the offset capture may have removed a tombstone or transaction marker at or after this offset.
+    /// Records already backed up may depend on either. Each replica compacts independently, and each compaction raises the compacted
+    /// offset.
     /// </summary>
     public static bool IsCompactedSince(SavedPartition saved, Partition replica, long offset) =>
         replica.Log.CompactedOffset is { } compacted
@@ -61,7 +64,10 @@ internal sealed class LogMarks(BackupContext node)
             await node.Failpoints.AfterEndMark(led.TopicPartition);
         });
 
-    /// <summary>Ends a round, even a failed one. Replicas may then remove deleted records, and those that the request names.</summary>
+    /// <summary>
+    /// Releases the retention holds of a backup round, whether or not it succeeded. Replicas may then remove deleted records, and records
+    /// that the request reports as backed up.
+    /// </summary>
     public Task ReleaseAsync(BackedUpOffsetsRequest request)
     {
         foreach (var log in node.Partitions.Directories.Online.SelectMany(directory => directory.Logs))
@@ -75,7 +81,10 @@ internal sealed class LogMarks(BackupContext node)
         return Task.CompletedTask;
     }
 
-    /// <summary>Releases all logs on nearly full disks, so a stuck backup cannot fill them. Returns whether there is such a disk.</summary>
+    /// <summary>
+    /// Releases the backup's retention holds on nearly full disks, so that a stalled backup cannot fill them. Returns whether any disk is
+    /// nearly full.
+    /// </summary>
     public bool ReleaseFullDisks()
     {
         var full = node.Partitions.Directories.Online.Where(directory => directory.IsShortOfSpace).ToList();
@@ -107,7 +116,7 @@ internal sealed class LogMarks(BackupContext node)
     private static long SizeOf(PartitionLog log) =>
         log.RemoteStatus is { } tier ? Math.Max(log.SizeBytes, tier.RemoteBytes + tier.UncopiedBytes) : log.SizeBytes;
 
-    /// <summary>Returns whether compaction has shrunk the log to less than half of its copy.</summary>
+    /// <summary>Returns whether compaction has shrunk the log to less than half the size of its backup.</summary>
     private static bool IsMostlyObsolete(SavedPartition saved, PartitionLog log) =>
         saved.CopiedOffset == saved.EndOffset
         && !log.View.HasRemotePart
@@ -115,7 +124,8 @@ internal sealed class LogMarks(BackupContext node)
         && log.LogStartOffset <= saved.StartOffset;
 
     /// <summary>
-    /// Detects divergence by the checksum of the last copied batch. A cluster restored from disk copies reuses leader epochs.
+    /// Returns whether the log has diverged, by comparing the last backed-up batch's checksum. Leader epochs are insufficient, because a
+    /// cluster restored from disk copies reuses them.
     /// </summary>
     private static bool HasOtherLastBatch(SavedPartition saved, PartitionLog log)
     {
@@ -130,7 +140,7 @@ internal sealed class LogMarks(BackupContext node)
         (await led.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Found?.Offset
         ?? throw new IOException($"the new leader of {led.TopicPartition} waits for its replicas");
 
-    /// <summary>Marks each requested partition. A failure affects only its topic.</summary>
+    /// <summary>Runs an offset capture for each requested partition. A failure affects only that partition's topic.</summary>
     private async Task<CaptureOffsetsResponse> ForEachAsync(CaptureOffsetsRequest request, Func<Partition, SavedPartition, Task> mark)
     {
         var response = new CaptureOffsetsResponse();

@@ -17,7 +17,8 @@ namespace LogCluster.Backup.Steps;
 internal sealed class LogRestorer
 {
     /// <summary>
-    /// Marks the producer ids of restored transactions. No controller allocates such ids, and JavaScript represents them exactly.
+    /// The bit that is set in the producer ids of restored transactions. No controller allocates such ids, and JavaScript represents them
+    /// exactly.
     /// </summary>
     private const long RestoredProducerBit = 1L << 52;
 
@@ -31,7 +32,9 @@ internal sealed class LogRestorer
     private readonly Partition _partition;
     private readonly LeaderEpoch _epoch;
 
-    /// <summary>The producers whose open transaction spans a gap without room for its abort marker; null before an append.</summary>
+    /// <summary>
+    /// The producers whose open transaction spans a skipped gap that had no free offset for an abort marker. Null before the first append.
+    /// </summary>
     private HashSet<long>? _inDoubt;
 
     public LogRestorer(BackupContext node, Uuid targetId, SavedPartition saved)
@@ -77,7 +80,7 @@ internal sealed class LogRestorer
         return new() { LogEndOffset = EndOffset };
     }
 
-    /// <summary>Returns the only target of the exchange topic of a delay queue; null for any other exchange.</summary>
+    /// <summary>Returns the topic that receives due messages, if this log is a delay queue's exchange topic; otherwise null.</summary>
     private string? FindDueTopic()
     {
         var topic = ConfigResource.Topic(_partition.TopicPartition.Topic);
@@ -107,7 +110,9 @@ internal sealed class LogRestorer
         Append(batch.Build());
     }
 
-    /// <summary>Appends the batches of an extent that the log lacks. An extent without a pack stands for skipped damage.</summary>
+    /// <summary>
+    /// Appends the batches of an extent that are not yet in the log. An extent without a pack represents a skipped corrupt range.
+    /// </summary>
     public void Append(Extent extent, Memory<byte> batches)
     {
         CheckLeading();
@@ -175,7 +180,7 @@ internal sealed class LogRestorer
         RecordBatchHeaderWriter.WriteCrc(batch);
     }
 
-    /// <summary>Fills an offset gap with empty batches, as compaction leaves them.</summary>
+    /// <summary>Fills an offset gap with empty batches, like those that compaction leaves.</summary>
     private void SkipTo(long offset)
     {
         for (var from = EndOffset; from < offset; from = EndOffset)

@@ -76,8 +76,8 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     }
 
     /// <summary>
-    /// Throws <see cref="IOException"/> if the replica was truncated or compacted since the mark. Compaction passes the mark only on a
-    /// nearly full disk.
+    /// Throws <see cref="IOException"/> if the replica was truncated or compacted after its offsets were captured. Compaction proceeds past
+    /// the captured offset only on a nearly full disk.
     /// </summary>
     private static void CheckUnchanged(Partition replica, SavedPartition saved, long fromOffset)
     {

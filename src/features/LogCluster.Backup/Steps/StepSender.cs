@@ -6,7 +6,7 @@ using LogCluster.Node.Rpc;
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Sends the backup coordinator's steps to brokers. Throws <see cref="IOException"/> for a transient failure, and
+/// Sends the backup coordinator's internal RPC requests (steps) to brokers. Throws <see cref="IOException"/> for a transient failure, and
 /// <see cref="InvalidDataException"/> for a permanent one. Each running step has its own connection, because responses are ordered.
 /// Thread-safe.
 /// </summary>

@@ -1,6 +1,6 @@
 namespace LogCluster.Backup.Steps;
 
-/// <summary>Checks what the backup steps assume of their requests. Without an authorizer, any client can send them.</summary>
+/// <summary>Validates internal backup requests, which any client can send if no authorizer is configured.</summary>
 internal static class StepValidation
 {
     /// <summary>The largest accepted pack size: several times what the backup coordinator requests.</summary>

@@ -44,7 +44,8 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
     }
 
     /// <summary>
-    /// Queues a deletion record for each partition whose replica or segment metadata this node hosted. Some such broker will be up.
+    /// Queues a deletion record for each partition whose replica or segment metadata this node hosted. All such brokers do so, because some
+    /// may be down.
     /// </summary>
     /// <param name="catalog"><c>__remote_log_metadata</c>; without it there are no segments.</param>
     public void Note(TopicImage deleted, bool wasTiered, TopicImage? catalog)
@@ -64,7 +65,9 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
         }
     }
 
-    /// <summary>Starts recording the noted deletions, unless that is already running.</summary>
+    /// <summary>
+    /// Starts writing the queued topic deletions to <c>__remote_log_metadata</c>, unless a write task is already running.
+    /// </summary>
     public void StartRecording(TopicImage? catalog)
     {
         if (catalog is null)

@@ -15,12 +15,12 @@ namespace LogCluster.Tiering.Maintenance;
 internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter router, NodeRuntime runtime)
 {
     /// <summary>
-    /// The divisor of the disk size that bounds the total size of segments too small to roll. Without a minimum size, a disk that other
-    /// data has filled would produce tiny objects indefinitely.
+    /// The divisor that limits the combined size of segments too small to roll to a fraction of the disk. Without a minimum size, a disk
+    /// that other data has filled would produce tiny objects indefinitely.
     /// </summary>
     private const int UnrolledDiskParts = 8;
 
-    /// <summary>A segment of this size is always large enough to roll.</summary>
+    /// <summary>The size at which a segment qualifies for an early roll, regardless of the disk size.</summary>
     private const long AmpleSegmentBytes = 64 << 20;
 
     private const int RequestIntervalMs = 1_000;
@@ -56,7 +56,9 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
             (_requestDueMs, Requests) = (runtime.Time.MonotonicMs() + RequestIntervalMs, AskLeadersAsync(waiting));
     }
 
-    /// <summary>Rolls the segments with at least half the size of the largest. Logs with pending uploads would gain nothing.</summary>
+    /// <summary>
+    /// Rolls each active segment that is at least half as large as the largest. Skips logs with pending uploads, which would not benefit.
+    /// </summary>
     private void RollLargest(List<TierMaintenance> logs, long diskBytes)
     {
         var bytesMin = Math.Min(diskBytes / UnrolledDiskParts / logs.Count, AmpleSegmentBytes);

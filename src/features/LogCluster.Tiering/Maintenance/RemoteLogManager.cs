@@ -44,7 +44,7 @@ public sealed class RemoteLogManager(
     /// <summary>The number of task intervals, five minutes by default, after which lagging uploads are reported.</summary>
     private const int TrendIntervals = 10;
 
-    /// <summary>The number of partitions that confirm segments at once, and the number that probe their oldest segment.</summary>
+    /// <summary>The maximum number of concurrent segment confirmations and, separately, of concurrent oldest-segment probes.</summary>
     private const int ChecksMax = 16;
 
     private readonly AsyncSignal _wakes = new(services.Time);
@@ -144,7 +144,7 @@ public sealed class RemoteLogManager(
 
     public void Stop() => _wakes.Close();
 
-    /// <summary>Runs the next turn of the loop now.</summary>
+    /// <summary>Wakes the maintenance loop, so that its next iteration starts without delay.</summary>
     public void Wake() => _wakes.Set();
 
     private void FindLogs()
@@ -251,7 +251,10 @@ public sealed class RemoteLogManager(
         }
     }
 
-    /// <summary>Probes the oldest segment of led partitions at startup, after an adoption, and every five minutes by default.</summary>
+    /// <summary>
+    /// Starts checks that the oldest remote segment still exists, for partitions that this node leads. Checks are due at startup, after a
+    /// store adoption, and every five minutes by default.
+    /// </summary>
     private void StartProbes()
     {
         var storeId = services.Identity.VerifiedId;
@@ -308,7 +311,9 @@ public sealed class RemoteLogManager(
             log.Deletion.Start(MonotonicMs, () => RunAsync(log, log.Deletion, BucketOperation.Delete, DeleteAsync));
     }
 
-    /// <summary>Lazily returns the led partitions that can start one kind of transfer, longest waiting first.</summary>
+    /// <summary>
+    /// Lazily enumerates the partitions that this node leads and that are ready for the given kind of transfer, longest waiting first.
+    /// </summary>
     private IEnumerable<TierMaintenance> FindStartable(
         Func<TierMaintenance, TransferSlot> slotOf,
         int runningMax,

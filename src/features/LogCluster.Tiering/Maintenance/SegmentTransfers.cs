@@ -89,8 +89,8 @@ internal sealed class SegmentTransfers(TieringServices services)
     }
 
     /// <summary>
-    /// Deletes a segment in any state. Keeps it if its upload finished after the caller saw it as unfinished, because other replicas may
-    /// already have deleted their local copies.
+    /// Deletes a remote segment in any state, unless its upload completed after the caller saw it as incomplete. In that case, other
+    /// replicas may already have deleted their local copies.
     /// </summary>
     public async Task DeleteAsync(RemoteSegment segment)
     {
@@ -130,7 +130,10 @@ internal sealed class SegmentTransfers(TieringServices services)
             );
     }
 
-    /// <summary>Deletes the objects of a segment. Replicas rely on a finished copy until its deletion is committed.</summary>
+    /// <summary>
+    /// Deletes a segment's objects from the store. For a completed upload, the deletion record must be committed first, because replicas
+    /// rely on the objects until then.
+    /// </summary>
     private Task DeleteObjectsAsync(RemoteSegment segment)
     {
         var known = services.Catalog.Find(segment.Partition.Id)?.ById.GetValueOrDefault(segment.Id);

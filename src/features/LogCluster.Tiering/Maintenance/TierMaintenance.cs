@@ -35,7 +35,9 @@ internal sealed class TierMaintenance(RemoteLog remote)
 
     public TransferSlot Deletion { get; } = new();
 
-    /// <summary>The extents that local retention deletes once the store confirms them, as of the last maintenance pass.</summary>
+    /// <summary>
+    /// The extents whose local copies may be deleted once the remote copies are confirmed, as of the last maintenance pass.
+    /// </summary>
     public IReadOnlyList<Extent> Evictable { get; private set; } = [];
 
     public TransferSlot Confirmation { get; } = new();
@@ -45,7 +47,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// <summary>The running search for lost offsets. The task never faults.</summary>
     public Task LossCheck { get; set; } = Task.CompletedTask;
 
-    /// <summary>The segment id of the last upload, which is not abandoned while it runs.</summary>
+    /// <summary>The segment id of the latest upload, which prevents a running upload from being treated as abandoned.</summary>
     public Uuid UploadId { get; set; }
 
     /// <summary>The offset below which a follower that is low on disk space needs records uploaded. Thread-safe.</summary>
@@ -109,7 +111,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
             Log.Retention.PurgeDeleted(long.MaxValue);
     }
 
-    /// <summary>Asserts that no segment that is about to be deleted serves an offset of the log.</summary>
+    /// <summary>Asserts that the log no longer reads from any segment selected for deletion.</summary>
     private void AssertUnneeded(SegmentChain chain, bool isTiered)
     {
         if (Deletable.Count == 0 || !isTiered)
@@ -173,7 +175,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
             DeleteBelow(retained, Log.Retention.CauseOfFirst(wallClockMs));
     }
 
-    /// <summary>Returns one step for each of the leading remote extents that retention removes.</summary>
+    /// <summary>Returns the end offset and removal cause of each remote extent that exceeds time or size retention, oldest first.</summary>
     private List<(long EndOffset, RemovalCause Cause)> PlanRetention(List<Extent> extents, long wallClockMs)
     {
         var (plan, retentionBytes) = (new List<(long, RemovalCause)>(), Log.Config.RetentionBytes);
@@ -230,7 +232,7 @@ internal enum PassTrigger
     Change,
 }
 
-/// <summary>A check of the oldest remote segment, in this store and at this monotonic time.</summary>
+/// <summary>Records the store id and monotonic time of a check of the oldest remote segment.</summary>
 internal sealed record SegmentProbe(string? StoreId, long AtMs)
 {
     public static SegmentProbe Never { get; } = new(StoreId: null, AtMs: 0);

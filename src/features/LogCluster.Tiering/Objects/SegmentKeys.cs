@@ -28,7 +28,9 @@ public sealed class SegmentKeys(string prefix, string? copyId)
     /// <summary>Returns the key of a marker object. It contains the id, so clusters that share a prefix have separate markers.</summary>
     public string MarkerOf(string storeId) => $"{prefix}logcluster-store-{storeId}";
 
-    /// <summary>Returns whether new segments of a topic get keys other than the plugin's defaults.</summary>
+    /// <summary>
+    /// Returns whether a topic's new segments use object keys that differ from the defaults of Aiven's tiered storage plugin.
+    /// </summary>
     public bool OverridesKeysOf(string topic) => CopyPrefix is not null || topic.Length > TopicLengthMax;
 
     private string? CopyPrefix => string.IsNullOrEmpty(copyId) ? null : $"{prefix}copy-{copyId}/";

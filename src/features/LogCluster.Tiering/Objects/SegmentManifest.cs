@@ -170,7 +170,8 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
     }
 
     /// <summary>
-    /// Decompresses a whole stream of zstd into a larger buffer, and returns its size. Throws <see cref="InvalidDataException"/>.
+    /// Decompresses a complete zstd stream into a buffer larger than the output, and returns the decompressed size. Throws
+    /// <see cref="InvalidDataException"/>.
     /// </summary>
     internal static int Decompress(ReadOnlySpan<byte> source, Span<byte> destination)
     {

@@ -62,7 +62,7 @@ public sealed partial class StoreIdentity(
     /// <summary>The id of the store; null unless it is verified.</summary>
     public string? VerifiedId => _verifiedId is { } id && id == _recorded.Id ? id : null;
 
-    /// <summary>Why the store is not verified, as a clause; null if it is, or before the first result.</summary>
+    /// <summary>The reason that store verification failed, as a clause; null after a success or before the first result.</summary>
     public string? Problem => _problem;
 
     private string AdoptionAdvice => $"If this store is correct, run: logctl cluster adopt-store {self} --execute";
@@ -80,7 +80,8 @@ public sealed partial class StoreIdentity(
     }
 
     /// <summary>
-    /// Reads the marker now, because a volume may have been unmounted since the last check. Throws <see cref="IOException"/> on failure.
+    /// Verifies the store immediately by reading its marker object, because a volume may have been unmounted since the last check. Throws
+    /// <see cref="IOException"/> on failure.
     /// </summary>
     public async Task RequireAsync()
     {
@@ -187,8 +188,8 @@ public sealed partial class StoreIdentity(
     }
 
     /// <summary>
-    /// Rejects a store that contains a partition's oldest segment but not its newest, which no lifecycle rule explains. An explicit
-    /// adoption has accepted the absence of earlier uploads.
+    /// Rejects an outdated store copy, which contains a partition's oldest segment but not its newest. No lifecycle rule could cause that.
+    /// Uploads that precede an explicit store adoption are exempt.
     /// </summary>
     private async Task RejectStaleCopyAsync(string id)
     {
@@ -206,7 +207,10 @@ public sealed partial class StoreIdentity(
     }
 
     /// <summary>Checks that the store contains the most recent uploads.</summary>
-    /// <param name="acceptsNone">False if a marker exists elsewhere: an empty store may then be a directory that is not shared.</param>
+    /// <param name="acceptsNone">
+    /// Whether to pass if there are no segments to check. False if a marker exists elsewhere, because an empty store may be an unshared
+    /// directory.
+    /// </param>
     private async Task CheckSegmentsAsync(bool acceptsNone)
     {
         var newest = await SampleNewestAsync();
@@ -238,7 +242,10 @@ public sealed partial class StoreIdentity(
                 + AdoptionAdvice
         );
 
-    /// <summary>Attempts an adoption once, and withdraws a failed request, so that a store that appears later is not adopted.</summary>
+    /// <summary>
+    /// Makes one attempt to adopt the configured store at the operator's request. A failed request is withdrawn, so that a store that
+    /// appears later is not adopted.
+    /// </summary>
     private async Task<string> AdoptOnRequestAsync(Recorded request)
     {
         _attemptedRequest = request.Value;

@@ -32,7 +32,10 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// <summary>The idle timeout of an entry without a reader, even if its download has not started.</summary>
     private const int IdleMs = 30_000;
 
-    /// <summary>The principal charged for downloads by queues and replicas. As one user, they neither use all memory nor starve.</summary>
+    /// <summary>
+    /// The principal charged for downloads by queues and replicas. Sharing one user's allowance prevents these downloads from either
+    /// exhausting the memory or starving.
+    /// </summary>
     private static readonly Principal OwnWork = new("Node", "downloads");
 
     private readonly Lock _lock = new();
@@ -45,7 +48,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     private readonly AsyncSignal _wakes = new(time);
     private readonly List<Entry> _running = [];
 
-    /// <summary>The number of entries of each partition that has any.</summary>
+    /// <summary>The number of cache entries per partition. Partitions without entries are omitted.</summary>
     private readonly Dictionary<TopicIdPartition, int> _partitions = [];
 
     /// <summary>The read-ahead limit of one partition, in pieces: an equal share of half the budget.</summary>
@@ -58,7 +61,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         }
     }
 
-    /// <summary>The size of one download, unless a batch is larger. A small budget has room for at least 16.</summary>
+    /// <summary>The size of one download, unless a single batch is larger. At least 16 such downloads fit in the memory budget.</summary>
     public int PieceBytes => (int)Math.Min(PieceBytesMax, budget.LimitBytes / 16);
 
     /// <summary>
@@ -73,7 +76,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
             return _entries.ContainsKey(key);
     }
 
-    /// <summary>Returns a cached outline, or null. Schedules nothing.</summary>
+    /// <summary>Returns a cached segment outline, or null on a miss. Does not schedule a download.</summary>
     public SegmentOutline? PeekOutline(DownloadKey key)
     {
         lock (_lock)
@@ -82,7 +85,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
     /// <summary>Returns the cached download, or schedules it on a miss. The caller disposes the result.</summary>
     /// <param name="isPrefetch">
-    /// Whether this is a prefetch, which starts only if no other download waits, and evicts only what a reader has passed.
+    /// Whether this is a prefetch, which starts only if no other download is waiting, and evicts only fully read entries.
     /// </param>
     public Lookup Find(Download download, Principal? user, bool isPrefetch = false)
     {
@@ -198,7 +201,10 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
             .MinBy(entry => entry.Memory.Budget.UsedBytes);
     }
 
-    /// <summary>Returns the topics that run their maximum number of downloads, or hold half the memory that other topics leave.</summary>
+    /// <summary>
+    /// Returns the topics that cannot start another download. They have reached their concurrency limit, or hold half the memory not
+    /// reserved by other topics.
+    /// </summary>
     private HashSet<Uuid> FindBusyTopics()
     {
         var unreservedBytes = budget.CurrentLimitBytes - _running.Sum(entry => entry.Memory.Bytes);
@@ -367,7 +373,7 @@ public readonly record struct Lookup(IPin? Pin, OffsetMonitor? Loading, Exceptio
     public void Dispose() => Pin?.Dispose();
 }
 
-/// <summary>Why a reader has to wait. Only the first lookup of a download reports it.</summary>
+/// <summary>The cause of a cache miss. Only the first lookup of a download reports a cause.</summary>
 public enum MissKind
 {
     None,

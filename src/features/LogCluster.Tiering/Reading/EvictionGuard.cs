@@ -3,8 +3,9 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// Confirms that the store contains a replica's segments just before local retention deletes them. The marker cannot prove that, because
-/// an incomplete copy of the store contains it too. Thread-safe, except that calls of <see cref="ConfirmAsync"/> must not overlap.
+/// Confirms that the store contains a replica's segments just before local retention deletes them. The store's marker object is
+/// insufficient proof, because an incomplete copy of the store also contains the marker. Thread-safe, except that calls of
+/// <see cref="ConfirmAsync"/> must not overlap.
 /// </summary>
 internal sealed class EvictionGuard(RemotePartition name, TieringServices services)
 {
@@ -17,10 +18,13 @@ internal sealed class EvictionGuard(RemotePartition name, TieringServices servic
     /// <summary>Why local retention is paused for this replica, as a clause; null if it is not.</summary>
     public string? Problem => _problem;
 
-    /// <summary>Discards the last result, once local retention has nothing left to delete.</summary>
+    /// <summary>Clears the confirmed offset and any error. Call it when local retention has nothing left to delete.</summary>
     public void Reset() => (_confirmed, _problem) = (null, null);
 
-    /// <summary>Advances <see cref="EndOffset"/> over consecutive extents. Returns false at the first that cannot be confirmed.</summary>
+    /// <summary>
+    /// Confirms that consecutive extents exist in the store, advancing <see cref="EndOffset"/> past each. Returns false at the first
+    /// unconfirmed extent.
+    /// </summary>
     public async Task<bool> ConfirmAsync(IReadOnlyList<Extent> extents)
     {
         if (services.Identity.VerifiedId is not { } storeId)

@@ -39,8 +39,8 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
     }
 
     /// <summary>
-    /// Measures the gap around a missing segment, or rechecks the known gap. Without either, it probes the oldest segment, which a
-    /// lifecycle rule removes first. Throws <see cref="IOException"/>.
+    /// Determines the lost offset range around a missing segment, or rechecks a known range. Otherwise it probes the oldest segment, which
+    /// a lifecycle rule would remove first. Throws <see cref="IOException"/>.
     /// </summary>
     public async Task CheckAsync(SegmentChain chain)
     {

@@ -128,7 +128,10 @@ public sealed class RemoteLog : IRemoteLog
     /// <summary>Enables reads. Call it once the log's epochs and start offset reflect the segment metadata.</summary>
     public void OnKnown() => _known.Advance(1);
 
-    /// <summary>Returns the chain for these epochs as of the last refresh, or null before the first refresh.</summary>
+    /// <summary>
+    /// Returns the remote segment chain that matches a leader epoch history, as of the last metadata refresh; null before the first
+    /// refresh.
+    /// </summary>
     public SegmentChain? ChainOf(IReadOnlyList<EpochStart> history)
     {
         if (_services.Catalog.Find(Name.Id) is not { } segments)

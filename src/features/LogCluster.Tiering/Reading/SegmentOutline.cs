@@ -58,8 +58,8 @@ public sealed class SegmentOutline : IDownloaded
         (_cuts[piece].Position, (piece + count < PieceCount ? _cuts[piece + count].Position : _segment.SizeBytes) - _cuts[piece].Position);
 
     /// <summary>
-    /// Checks the bytes of a piece, and returns the offset after them. No checksum covers the base offset and the leader epoch of a batch,
-    /// so they must fit its neighbours, the index and the metadata. Throws <see cref="InvalidDataException"/>.
+    /// Validates a downloaded piece, and returns the offset that follows it. Base offsets and leader epochs have no checksum, so they are
+    /// checked against adjacent batches, the index and the metadata. Throws <see cref="InvalidDataException"/>.
     /// </summary>
     public long Check(int piece, ReadOnlySpan<byte> bytes)
     {
@@ -98,7 +98,8 @@ public sealed class SegmentOutline : IDownloaded
     private static InvalidDataException Damage(long offset) => new($"its records are damaged near offset {offset}");
 
     /// <summary>
-    /// Splits the segment at offset index entries into the largest pieces within the size. Exceeding it would double the pooled buffer.
+    /// Splits the segment at offset index entries into pieces of up to <c>pieceBytes</c>. A slightly larger piece would double the pooled
+    /// buffer size.
     /// </summary>
     private List<Cut> CutAtEntries(ReadOnlySpan<byte> entries, int pieceBytes)
     {
@@ -172,13 +173,15 @@ public sealed class SegmentOutline : IDownloaded
     public void Dispose() { }
 
     /// <summary>The start of a piece.</summary>
-    /// <param name="IndexedOffset">The last offset of one of its first batches. For the first piece it is the start of the segment.</param>
+    /// <param name="IndexedOffset">
+    /// The offset of the index entry: the last offset of a batch near the piece's start. For the first piece, the segment's start offset.
+    /// </param>
     /// <param name="LargestTimestampMs">An upper bound on the timestamps before the piece.</param>
     private readonly record struct Cut(int Position, long IndexedOffset, long LargestTimestampMs);
 }
 
 /// <summary>A downloaded part of a segment that consists of whole, validated batches.</summary>
-/// <param name="NextOffset">The offset after the last of them.</param>
+/// <param name="NextOffset">The offset after the last batch.</param>
 public sealed record Piece(PooledBuffer Bytes, long NextOffset) : IDownloaded
 {
     public long SizeBytes => Bytes.Length;

@@ -27,7 +27,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// <summary>The initial read-ahead window, in pieces.</summary>
     private const int WindowMin = 4;
 
-    /// <summary>The largest window. 64 MiB sustain 640 MB/s at a latency of 100 ms.</summary>
+    /// <summary>The maximum read-ahead window, in pieces. A 64 MiB window sustains 640 MB/s at 100 ms latency.</summary>
     private const int WindowMax = 64;
 
     /// <summary>The number of pieces per request for a large window. Grouping reduces CPU usage and request charges.</summary>
@@ -101,7 +101,10 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         return ReadResult.Empty(extent.EndOffset);
     }
 
-    /// <summary>Grows the window when a reader catches up with it, and shrinks it after a seek or under memory pressure.</summary>
+    /// <summary>
+    /// Resizes the read-ahead window. It grows when a reader catches up with prefetching, and shrinks after a seek or under memory
+    /// pressure.
+    /// </summary>
     private void Adapt(MissKind miss)
     {
         if (miss != MissKind.None)

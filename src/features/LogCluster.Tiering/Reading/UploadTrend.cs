@@ -1,8 +1,8 @@
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// Tracks how fast a log's upload backlog grows. It measures from the last upload that cleared the backlog, so it counts all new records
-/// while uploads fail, and the excess while they are too slow. Immutable.
+/// Tracks how fast a log's upload backlog grows. Growth is measured from the last upload that cleared the backlog. It includes all new
+/// records while uploads fail, and only the excess while uploads are too slow. Immutable.
 /// </summary>
 public sealed record UploadTrend
 {

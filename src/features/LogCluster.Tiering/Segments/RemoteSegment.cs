@@ -43,7 +43,7 @@ public sealed record RemoteSegment(
         Epochs.LastOrDefault(entry => entry.StartOffset <= offset, new EpochStart(LeaderEpoch.None, 0)).Epoch;
 }
 
-/// <summary>A partition with the name and the id of its topic, which are both in the keys of its objects.</summary>
+/// <summary>Identifies a tiered partition by both topic name and topic id, because object keys contain both.</summary>
 public sealed record RemotePartition(string Topic, TopicIdPartition Id)
 {
     public override string ToString() => $"{Topic}-{Id.Partition}";

@@ -82,7 +82,7 @@ public sealed class SegmentCatalog(
     private static async Task<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>> RefreshAsync(Shard shard) =>
         await shard.RefreshAsync() ?? throw new IOException($"{shard.Source} cannot be read");
 
-    /// <summary>The view of one partition of the metadata topic.</summary>
+    /// <summary>The cached contents of one <c>__remote_log_metadata</c> partition.</summary>
     private sealed class Shard(Uuid topicId, int index, InternalConsumer consumer, FencingGate gate, TimeProvider time)
         : MaterializedView<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>>(
             new(SystemTopic.RemoteLogMetadata.Name, index),

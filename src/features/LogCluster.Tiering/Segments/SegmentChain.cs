@@ -13,7 +13,7 @@ public sealed class SegmentChain
     private readonly List<Extent> _extents = [];
 
     /// <summary>
-    /// The end offsets of the segments that match the log up to their end. A new replica can start only at these offsets.
+    /// The end offsets of the remote segments that contain no divergent records. A new replica can start only at these offsets.
     /// </summary>
     private readonly List<long> _wholeEnds = [];
 
@@ -108,7 +108,7 @@ public sealed class SegmentChain
             .MaxBy(segment => segment.EpochAt(next.StartOffset - 1).Value);
 }
 
-/// <summary>The offsets of a log that are read from one segment.</summary>
+/// <summary>An offset range of a log, and the remote segment that serves it.</summary>
 public sealed record Extent(RemoteSegment Segment, long FromOffset, long EndOffset)
 {
     /// <summary>The extent's share of the segment size, estimated from the offsets.</summary>

@@ -19,7 +19,7 @@ public sealed class BodyPool(long idleBytesMax)
     /// <summary>The number of array sizes between two powers of two.</summary>
     private const int SizeSteps = 8;
 
-    /// <summary>Bounds the search for an idle array.</summary>
+    /// <summary>The maximum number of idle arrays, which limits the cost of searching them.</summary>
     private const int IdleCountMax = 1_024;
 
     /// <summary>The idle arrays in the order of their return, each with the trim count at that time.</summary>
@@ -45,8 +45,8 @@ public sealed class BodyPool(long idleBytesMax)
             : bytes;
 
     /// <summary>
-    /// Extends bytes backwards within their array, under a new lease. The caller must own the preceding bytes. Returns null if there are
-    /// too few, or if the result would retain a much larger array.
+    /// Returns a new lease on these bytes and the <c>prefixBytes</c> bytes that precede them in their array. The caller must own the
+    /// preceding bytes. Returns null if there are too few, or if the result would retain a much larger array.
     /// </summary>
     public static Memory<byte>? TryRetainWithPrefix(ReadOnlyMemory<byte> bytes, int prefixBytes)
     {
@@ -64,7 +64,9 @@ public sealed class BodyPool(long idleBytesMax)
             ((IDisposable)lease).Dispose();
     }
 
-    /// <summary>Returns memory that the caller must release. It may contain another message, so overwrite all that you expose.</summary>
+    /// <summary>
+    /// Rents memory that the caller must release. It may still contain an earlier message, so overwrite every byte that you expose.
+    /// </summary>
     public Memory<byte> Rent(int bytes)
     {
         if (bytes < PooledBytesMin)
@@ -100,7 +102,9 @@ public sealed class BodyPool(long idleBytesMax)
         }
     }
 
-    /// <summary>Removes the most recently used array that is at most half again as large. Budgets do not count that excess.</summary>
+    /// <summary>
+    /// Removes the most recently used idle array that fits and is at most 50% too large. Budgets do not count the excess.
+    /// </summary>
     private byte[]? TakeIdle(int bytes)
     {
         lock (_idle)

@@ -1,12 +1,12 @@
 namespace LogCluster.Core.Buffers;
 
 /// <summary>A least recently used (LRU) cache whose values are charged to a memory budget. Thread-safe.</summary>
-/// <param name="limitBytes">The part of the budget that it may use. It shrinks in proportion to the budget's current limit.</param>
+/// <param name="limitBytes">The maximum cache size. It shrinks in proportion to the budget's current limit.</param>
 public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitBytes, TimeProvider time)
     where TKey : notnull
     where TValue : class
 {
-    /// <summary>The memory of an entry beside its value.</summary>
+    /// <summary>The memory overhead of one entry, excluding its value.</summary>
     private const int EntryBytes = 200;
 
     private readonly Lock _lock = new();

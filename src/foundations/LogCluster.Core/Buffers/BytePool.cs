@@ -7,8 +7,8 @@ using System.Numerics;
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// Lends byte arrays. Huge ones bypass the pool, which would keep several of each size for each thread and processor: six requests of 62 MB
-/// left a node at 730 MB. They are reused through weak references, which retain no memory. Thread-safe.
+/// A pool of byte arrays. Huge arrays are reused through weak references, which retain no memory. Pooling them would retain several per
+/// size, thread and processor: six 62 MB requests once left a node using 730 MB. Thread-safe.
 /// <para>
 /// Tests set the runtime switch <c>LogCluster.PoisonsMemory</c>. Memory is then overwritten when its loan ends, so that code which still
 /// uses it fails at once, and not only when somebody else happens to write there.
@@ -32,7 +32,7 @@ public static class BytePool
     /// <summary>The returned huge arrays, oldest first. The next full garbage collection frees them.</summary>
     private static readonly List<WeakReference<byte[]>> Huge = [];
 
-    /// <summary>The largest array from the runtime's shared pool. <see cref="_bounded"/> lends the sizes in between.</summary>
+    /// <summary>The largest array rented from the runtime's shared pool. Larger pooled arrays come from <see cref="_bounded"/>.</summary>
     private static volatile int _sharedBytesMax = PooledBytesMax;
     private static BodyPool? _bounded;
 

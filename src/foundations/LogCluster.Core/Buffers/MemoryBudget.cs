@@ -4,9 +4,9 @@ using LogCluster.Core.Security;
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// A named limit for memory that many owners use, such as all requests in memory, or one user's share of it. Granted in the order of the
-/// calls. An amount above the whole budget is granted when no other owner holds memory, so that one large request always passes. When every
-/// owner waits for more, none could ever release its memory: then the owner that holds most gets what it needs. Thread-safe.
+/// Limits the memory that many owners share, such as all buffered requests or one user's part of them. Memory is granted in call order. An
+/// amount above the whole budget is granted when no other owner holds memory, so one large request always succeeds. If every owner is
+/// waiting for more memory, the largest owner receives it, which prevents deadlock. Thread-safe.
 /// <para>
 /// Work for a client goes through <see cref="ShareOf"/>. A user may hold seven times as much as it leaves free. So a lone user gets seven
 /// eighths, and the next one always finds room. A caller that waits for its user's share holds up no other user.
@@ -31,7 +31,9 @@ public sealed class MemoryBudget
     private readonly Ledger _ledger;
     private readonly LinkedList<Waiter> _waiting = new();
 
-    /// <summary>The sums over <see cref="_waiting"/>.</summary>
+    /// <summary>
+    /// The total bytes requested by the callers in <see cref="_waiting"/>. The next field totals the bytes they already hold.
+    /// </summary>
     private long _queuedBytes;
     private long _heldByWaiters;
 
@@ -53,8 +55,8 @@ public sealed class MemoryBudget
     public MemoryBudget? Spare { get; init; }
 
     /// <summary>
-    /// How far a user's only owner of memory may exceed the limit instead of waiting, also in several steps. For a budget whose last eighth
-    /// is less than one large amount.
+    /// The bytes by which a user's sole memory owner may exceed the limit without waiting, in one or several acquisitions. Set it if a
+    /// single acquisition can exceed an eighth of the budget.
     /// </summary>
     public long OverdraftBytes { get; init; }
 
@@ -64,8 +66,8 @@ public sealed class MemoryBudget
     public long FreeBytes => Math.Max(0, IsShare ? RoomOf(UsedBytes, CurrentLimitBytes - _whole.UsedBytes) : CurrentLimitBytes - UsedBytes);
 
     /// <summary>
-    /// The bytes that callers wait for, at least 1 for each of them. A share counts its own callers. The whole budget leaves out those that
-    /// wait for their share.
+    /// The total bytes that callers are waiting for, counting at least 1 per caller. A share counts only its own callers. The whole budget
+    /// excludes callers that are blocked by their user's share.
     /// </summary>
     public long AwaitedBytes => IsShare ? Volatile.Read(ref _queuedBytes) : Volatile.Read(ref _ledger.AwaitedBytes);
 
@@ -75,13 +77,13 @@ public sealed class MemoryBudget
     /// <summary>The number of times that any caller waited, was rejected, or charged bytes with less than an eighth available.</summary>
     public long ShortageCount => Volatile.Read(ref _ledger.ShortageCount);
 
-    /// <summary>The part of a common limit; null for a share, and for an independent budget.</summary>
+    /// <summary>This budget's part of a shared memory limit; null for a user share or an independent budget.</summary>
     internal MemoryLimit.PoolGrant? Grant { get; set; }
 
     private bool IsShare => _whole != this;
 
     /// <summary>Returns how many more bytes a user may acquire; negative if the user exceeds its share.</summary>
-    /// <param name="freeBytes">What all users together leave free.</param>
+    /// <param name="freeBytes">The unused bytes of the whole budget.</param>
     public static long RoomOf(long userBytes, long freeBytes) => freeBytes - 1 - ((freeBytes + userBytes - 1) / (TimesFree + 1));
 
     /// <summary>
@@ -102,7 +104,8 @@ public sealed class MemoryBudget
     }
 
     /// <summary>
-    /// Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.
+    /// Acquires bytes from the budget, waiting until they are available. The caller returns them with <see cref="Release"/>. A cancelled
+    /// call acquires nothing.
     /// </summary>
     /// <param name="heldBytes">The bytes that the caller already holds, as it cannot wait for itself.</param>
     public ValueTask AcquireAsync(long bytes, long heldBytes = 0, CancellationToken cancellation = default)
@@ -135,10 +138,15 @@ public sealed class MemoryBudget
         return false;
     }
 
-    /// <summary>Returns the budget that granted the bytes at once, this one or its <see cref="Spare"/>; null if neither could.</summary>
+    /// <summary>
+    /// Acquires bytes without waiting, from this budget or its <see cref="Spare"/>. Returns the granting budget, or null if both are
+    /// exhausted.
+    /// </summary>
     public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);
 
-    /// <summary>Counts bytes that are in use already, even beyond the limit. Their owner adapts to <see cref="FreeBytes"/>.</summary>
+    /// <summary>
+    /// Charges memory that is already in use, even above the limit. The owner must adjust its usage to <see cref="FreeBytes"/>.
+    /// </summary>
     public void Charge(long bytes)
     {
         // Such owners take less and less as the budget fills, so they may never reach its limit.
@@ -154,7 +162,7 @@ public sealed class MemoryBudget
         WakeWaiters();
     }
 
-    /// <summary>Grants the waiting calls that fit now.</summary>
+    /// <summary>Grants memory to the waiting callers whose requests now fit.</summary>
     internal void WakeWaiters()
     {
         if (Volatile.Read(ref _ledger.WaiterCount) == 0)
@@ -227,7 +235,7 @@ public sealed class MemoryBudget
         }
     }
 
-    /// <summary>Grants one waiter that may pass the blocked one. False if there is none.</summary>
+    /// <summary>Grants memory to one waiter that may overtake the blocked waiter. Returns false if no waiter qualifies.</summary>
     private bool GrantPassing()
     {
         foreach (var queue in _ledger.Queues)
@@ -260,7 +268,7 @@ public sealed class MemoryBudget
         return true;
     }
 
-    /// <summary>Finds the oldest waiter that its share does not hold back.</summary>
+    /// <summary>Finds the oldest waiter that is not blocked by its user's share.</summary>
     /// <param name="awaitedBytes">The bytes that the queues of all such waiters ask for.</param>
     private Waiter? FindOldestAllowed(out long awaitedBytes)
     {
@@ -346,7 +354,7 @@ public sealed class MemoryBudget
         /// <summary>The number of shares created since idle shares were last removed.</summary>
         public int NewShareCount { get; set; }
 
-        /// <summary>The oldest waiter that only the whole budget holds back; null without one.</summary>
+        /// <summary>The oldest waiter that fits its user's share but not the whole budget; null if there is none.</summary>
         public Waiter? Blocked { get; private set; }
 
         /// <summary>The shares that have overtaken the <c>Blocked</c> waiter.</summary>
@@ -392,7 +400,7 @@ public sealed class MemoryCharge(MemoryBudget budget)
         Budget = share;
     }
 
-    /// <summary>Replaces the charged bytes. The owner sets 0 when it ends.</summary>
+    /// <summary>Sets the number of charged bytes. The owner must set 0 when it is finished.</summary>
     public void Set(long bytes)
     {
         if (bytes > Bytes)

@@ -48,7 +48,7 @@ public sealed class MemoryLimit(long limitBytes)
         private readonly int _stepBits = BitOperations.Log2((ulong)reserveBytes / 8);
         private long _grantedBytes = reserveBytes;
 
-        /// <summary>The grant or, if it is larger, the usage at the last step.</summary>
+        /// <summary>The bytes claimed from the shared limit: the larger of the grant and the pool's usage at the last resize.</summary>
         private long _claimedBytes = reserveBytes;
 
         /// <summary>The size that the pool can reach now.</summary>
@@ -61,7 +61,9 @@ public sealed class MemoryLimit(long limitBytes)
             }
         }
 
-        /// <summary>Follows a change of the pool's usage. A caller that reports a decrease must hold no pool's lock.</summary>
+        /// <summary>
+        /// Resizes the grant after a change in pool usage. When reporting a decrease, the caller must not hold any pool's lock.
+        /// </summary>
         public void OnUsageChanged(long fromBytes, long toBytes)
         {
             if (fromBytes >> _stepBits == toBytes >> _stepBits || Math.Max(fromBytes, toBytes) < _reserveBytes / 2)

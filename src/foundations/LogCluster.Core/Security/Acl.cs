@@ -1,6 +1,8 @@
 namespace LogCluster.Core.Security;
 
-/// <summary>One rule: it allows or denies a principal at a host an operation on the resources of a pattern (KIP-11, KIP-290).</summary>
+/// <summary>
+/// An access control rule that allows or denies an operation on matching resources, for a principal and host (KIP-11, KIP-290).
+/// </summary>
 /// <param name="Name">The literal name <c>*</c> stands for all resources of the type.</param>
 /// <param name="Principal">A name such as <c>User:alice</c>. <c>User:*</c> matches all users.</param>
 /// <param name="Host">A numeric address, a network such as <c>10.0.0.0/8</c>, or <c>*</c> for all.</param>
@@ -23,8 +25,8 @@ public sealed record Acl(
         Pattern == PatternType.Prefixed ? name.StartsWith(Name, StringComparison.Ordinal) : Name == name || Name == Wildcard;
 
     /// <summary>
-    /// Returns whether this ACL applies to an operation. A caller that may use or change a resource may also describe it. A denial implies
-    /// nothing.
+    /// Returns whether this ACL applies to an operation. Permission to use or change a resource implies permission to describe it. A deny
+    /// rule has no implied operations.
     /// </summary>
     public bool Covers(AclOperation operation) =>
         (Operation, operation) switch
@@ -53,7 +55,7 @@ public sealed record AclFilter(
     /// <summary>Whether any enum field has a value that this version does not know.</summary>
     public bool HasUnknown => !(IsKnown(Type) && IsKnown(Pattern) && IsKnown(Operation) && IsKnown(Permission));
 
-    /// <summary>At most one ACL can match.</summary>
+    /// <summary>Whether the filter specifies every field, so that at most one ACL can match.</summary>
     public bool IsExact =>
         this is { Type: not ResourceType.Any, Name: not null, Pattern: PatternType.Literal or PatternType.Prefixed }
         && this is { Principal: not null, Host: not null, Operation: not AclOperation.Any, Permission: not PermissionType.Any };

@@ -11,10 +11,12 @@ public sealed record Caller(Principal Principal, string Host)
     /// <summary>The client authenticated with a delegation token, so it may not obtain or renew tokens (KIP-48).</summary>
     public bool IsTokenAuthenticated { get; init; }
 
-    /// <summary>A client that has shown neither credentials nor a certificate.</summary>
+    /// <summary>Creates the caller for a client that has presented neither credentials nor a certificate.</summary>
     public static Caller Anonymous(string host) => new(Principal.Anonymous, host);
 
-    /// <summary>Reads the text of <see cref="ToString"/>, in which nodes store and send a caller; null for any other text.</summary>
+    /// <summary>
+    /// Parses the <see cref="ToString"/> format, which nodes use to store and send a caller. Returns null for invalid text.
+    /// </summary>
     public static Caller? TryParse(string? text) =>
         text?.LastIndexOf(HostMark, StringComparison.Ordinal) is >= 0 and var at && Principal.TryParse(text[..at]) is { } principal
             ? new(principal, text[(at + HostMark.Length)..])

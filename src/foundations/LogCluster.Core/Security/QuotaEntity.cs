@@ -5,7 +5,7 @@ namespace LogCluster.Core.Security;
 /// </summary>
 public readonly record struct QuotaEntity(string? User = null, string? ClientId = null, string? Ip = null)
 {
-    /// <summary>The name that stands for each user, client id or address without a quota of its own.</summary>
+    /// <summary>The name of the default entity, which applies to every user, client id or address without its own quota.</summary>
     public const string Default = "";
 
     public const string UserType = "user";
@@ -20,7 +20,9 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
                 : string.CompareOrdinal(left.Ip, right.Ip)
         );
 
-    /// <summary>The types and names of the entity as messages and records have them, where a null name is the default.</summary>
+    /// <summary>
+    /// The entity's (type, name) pairs, as used in protocol messages and metadata records. A null name means the default entity.
+    /// </summary>
     public IEnumerable<(string Type, string? Name)> Parts =>
         from part in new[] { (Type: UserType, Name: User), (Type: ClientIdType, Name: ClientId), (Type: IpType, Name: Ip) }
         where part.Name is not null
@@ -28,7 +30,9 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
 
     public static bool IsType(string type) => type is UserType or ClientIdType or IpType;
 
-    /// <summary>Sorts the parts of a response as Kafka does, because some clients take them by their position.</summary>
+    /// <summary>
+    /// Returns the sort key of an entity type in a response. The order matches Kafka's, because some clients read parts by position.
+    /// </summary>
     public static int PlaceInResponse(string type) =>
         type switch
         {
@@ -37,7 +41,7 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
             _ => 2,
         };
 
-    /// <summary>The reverse of <see cref="Parts"/>. Ignores unknown types; of two parts with one type the last counts.</summary>
+    /// <summary>Builds an entity from its <see cref="Parts"/>. Unknown types are ignored; if a type repeats, the last part wins.</summary>
     public static QuotaEntity Of(IEnumerable<(string Type, string? Name)> parts) =>
         parts.Aggregate(default(QuotaEntity), (entity, part) => part.Type switch
             {
@@ -51,16 +55,16 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
     public override string ToString() => string.Join(' ', Parts.Select(part => $"{part.Type}/{part.Name ?? "*"}"));
 }
 
-/// <summary>Kafka's names of the quotas. Each is a rate for one second on one node.</summary>
+/// <summary>The Kafka quota keys. Each quota is a per-second rate on one node.</summary>
 public static class QuotaKeys
 {
     public const string Produce = "producer_byte_rate";
     public const string Consume = "consumer_byte_rate";
 
-    /// <summary>The share of time for requests, in which 100 is the whole time of one thread (KIP-124).</summary>
+    /// <summary>The quota for request processing time, as a percentage of one thread (KIP-124).</summary>
     public const string RequestTime = "request_percentage";
 
-    /// <summary>Partitions created or deleted (KIP-599).</summary>
+    /// <summary>The quota for partitions created or deleted per second (KIP-599).</summary>
     public const string Mutations = "controller_mutation_rate";
 
     /// <summary>The connection rate, which is the only quota for IP addresses (KIP-612).</summary>
@@ -69,5 +73,5 @@ public static class QuotaKeys
     public static IReadOnlyList<string> All { get; } = [Produce, Consume, RequestTime, Mutations, Connections];
 }
 
-/// <summary>One limit, in the unit of its key; see <see cref="QuotaKeys"/>.</summary>
+/// <summary>One quota of an entity. The key determines the unit of the rate; see <see cref="QuotaKeys"/>.</summary>
 public readonly record struct Quota(QuotaEntity Entity, string Key, double Rate);

@@ -1,6 +1,6 @@
 namespace LogCluster.Core.Security;
 
-/// <summary>Something that ACLs protect. It need not exist.</summary>
+/// <summary>A resource that ACLs protect, such as a topic or group. The resource need not exist.</summary>
 public readonly record struct Resource(ResourceType Type, string Name)
 {
     private static readonly Fault TopicDenial = new(ErrorCode.TopicAuthorizationFailed, "Topic authorization failed.");
@@ -33,7 +33,7 @@ public readonly record struct Resource(ResourceType Type, string Name)
 
     public static Resource DelegationToken(string id) => new(ResourceType.DelegationToken, id);
 
-    /// <summary>The owner of delegation tokens (KIP-373).</summary>
+    /// <summary>Returns the resource that represents a user as an owner of delegation tokens (KIP-373).</summary>
     public static Resource User(Principal owner) => new(ResourceType.User, owner.ToString());
 
     /// <summary>Formats the resource, for example as <c>topic/orders</c> or <c>cluster</c>.</summary>
@@ -54,7 +54,8 @@ public enum ResourceType
 }
 
 /// <summary>
-/// The operations that an ACL allows or denies, with Kafka's numbers (KIP-140). Any is for filters only; an ACL for All covers each one.
+/// The operations that an ACL allows or denies, numbered as in Kafka (KIP-140). <c>Any</c> is only for filters; <c>All</c> covers every
+/// operation.
 /// </summary>
 public enum AclOperation
 {

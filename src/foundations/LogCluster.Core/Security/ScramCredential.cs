@@ -3,7 +3,10 @@ using System.Text;
 
 namespace LogCluster.Core.Security;
 
-/// <summary>A server checks a password with these values. They do not suffice to authenticate (RFC 5802, section 3). Immutable.</summary>
+/// <summary>
+/// The stored values that a server uses to verify a SCRAM password. They are not sufficient to authenticate as the user (RFC 5802, section
+/// 3). Immutable.
+/// </summary>
 public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] ServerKey, int Iterations)
 {
     public const int IterationsMin = 4_096;
@@ -45,8 +48,8 @@ public sealed record ScramMechanism(string Name, sbyte Code, HashAlgorithmName A
     public byte[] Hash(ReadOnlySpan<byte> data) => CryptographicOperations.HashData(Available, data);
 
     /// <summary>
-    /// The hash of the mechanism, after a check that this process can compute it. Also a node without SASL can be asked to store a user,
-    /// and must not abort over it.
+    /// The mechanism's hash algorithm, after checking that this process can compute it. Even a node without SASL may have to store a user,
+    /// and must not abort if OpenSSL is missing.
     /// </summary>
     private HashAlgorithmName Available
     {

@@ -5,12 +5,12 @@ namespace LogCluster.Core.Security;
 /// <summary>Keeps secrets out of the values that are shown or logged.</summary>
 public static class Secrets
 {
-    /// <summary>Stands in place of a secret.</summary>
+    /// <summary>The placeholder that is displayed instead of a secret.</summary>
     public const string Hidden = "[hidden]";
 
     /// <summary>
-    /// Hides the login and the query of a URL, and returns any other value as it is. People do not escape their passwords, so this does not
-    /// parse the URL, and rather hides too much.
+    /// Redacts the credentials and query string of a URL; other values are returned unchanged. Passwords are often unescaped, so this
+    /// method avoids strict parsing and may redact too much.
     /// </summary>
     [return: NotNullIfNotNull(nameof(value))]
     public static string? HideInUrl(string? value)

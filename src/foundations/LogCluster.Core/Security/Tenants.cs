@@ -7,7 +7,7 @@ public static class Tenants
 {
     public static string PrefixOf(string tenant) => $"{tenant}.";
 
-    /// <summary>The tenant that would own a name; null for a name without a prefix.</summary>
+    /// <summary>Returns the tenant prefix of a name: the text before its first dot. Returns null if there is no prefix.</summary>
     public static string? Of(string name) => name.IndexOf('.', StringComparison.Ordinal) is > 0 and var dot ? name[..dot] : null;
 
     /// <summary>
@@ -23,16 +23,18 @@ public static class Tenants
 /// </summary>
 public static class LimitKeys
 {
-    /// <summary>The partitions of its topics, in the whole cluster.</summary>
+    /// <summary>The key that limits the total partitions of a tenant's topics across the cluster.</summary>
     public const string Partitions = "partition_limit";
 
-    /// <summary>The tenant's groups. This limit and the following limits apply per broker.</summary>
+    /// <summary>The key that limits the number of a tenant's groups. This limit and the following limits apply per broker.</summary>
     public const string Groups = "group_limit";
 
-    /// <summary>The committed offsets of its groups.</summary>
+    /// <summary>The key that limits the number of committed offsets in a tenant's groups.</summary>
     public const string Offsets = "offset_limit";
 
-    /// <summary>The idempotent producers that the partitions of its topics remember. A producer counts for each partition.</summary>
+    /// <summary>
+    /// The key that limits the idempotent producers tracked by a tenant's partitions. A producer counts once per partition.
+    /// </summary>
     public const string Producers = "producer_limit";
 
     public const string TransactionalIds = "transactional_id_limit";

@@ -6,7 +6,7 @@ public sealed class AsyncLock
     private readonly Queue<TaskCompletionSource> _waiting = new();
     private bool _held;
 
-    /// <summary>Disposing the result releases the lock.</summary>
+    /// <summary>Acquires the lock, waiting if necessary. Disposing the result releases the lock.</summary>
     public async ValueTask<Releaser> AcquireAsync()
     {
         TaskCompletionSource turn;

@@ -17,7 +17,7 @@ public sealed class AsyncSignal(TimeProvider time) : IOffsetWaiter
     /// <summary>Wakes every task that waits with an earlier version.</summary>
     public void Set() => _monitor.Advance(Interlocked.Increment(ref _setCount));
 
-    /// <summary>Ends all current and future waits.</summary>
+    /// <summary>Closes the signal, so that current and future waits complete immediately.</summary>
     public void Close() => _monitor.Close();
 
     /// <summary>Waits until <see cref="Version"/> exceeds <paramref name="seen"/>, the timeout expires, or the signal is closed.</summary>

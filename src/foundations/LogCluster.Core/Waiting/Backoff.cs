@@ -8,7 +8,7 @@ public readonly record struct Backoff(TimeSpan First, TimeSpan Max)
 {
     public static Backoff FromMs(long firstMs, long maxMs) => new(TimeSpan.FromMilliseconds(firstMs), TimeSpan.FromMilliseconds(maxMs));
 
-    /// <summary>Returns the delay that follows another one. Pass zero before the first retry.</summary>
+    /// <summary>Returns the next retry delay, given the previous delay. Pass zero for the first retry.</summary>
     public TimeSpan Next(TimeSpan previous) => Capped(previous <= TimeSpan.Zero ? First.Ticks : 2.0 * previous.Ticks);
 
     /// <summary>Returns the delay in milliseconds after a number of consecutive failures, counted from 1.</summary>

@@ -3,7 +3,7 @@ using System.Runtime.ExceptionServices;
 
 namespace LogCluster.Core.Waiting;
 
-/// <summary>Waits for several tasks on the caller's scheduler, which <c>Task.WhenAll</c> may leave.</summary>
+/// <summary>Awaits several tasks while staying on the caller's scheduler, which <c>Task.WhenAll</c> does not guarantee.</summary>
 public static class ConcurrentTasks
 {
     /// <summary>Starts all tasks, and returns their results in their order.</summary>

@@ -43,7 +43,7 @@ public sealed class Mailbox<T>
             return _items.TryDequeue(out item!);
     }
 
-    /// <summary>The item that <see cref="TryTake"/> would return.</summary>
+    /// <summary>Gets the next item without removing it. Returns false if the mailbox is empty.</summary>
     public bool TryPeek(out T item)
     {
         lock (_lock)
@@ -63,7 +63,7 @@ public sealed class Mailbox<T>
         }
     }
 
-    /// <summary>Refuses further items. The reader can still take those inside.</summary>
+    /// <summary>Closes the mailbox to new items. The reader can still receive the items already queued.</summary>
     public void Close()
     {
         TaskCompletionSource<bool>? reader;

@@ -1,7 +1,7 @@
 namespace LogCluster.Core.Waiting;
 
 /// <summary>
-/// The one waiting primitive: an offset that advances, and waiters for certain offsets. Producers wait for the high watermark, fetches for
+/// Tracks an advancing offset, and wakes waiters when it reaches their target offsets. Producers wait for the high watermark, fetches for
 /// readable records, state machines for committed ones. Thread-safe. Tasks continue asynchronously, and waiters are signalled after the
 /// monitor has released its lock, so no continuation runs inside a lock of the monitor.
 /// </summary>
@@ -25,7 +25,9 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         }
     }
 
-    /// <summary>Raises the offset. Ignores a smaller or equal one, so that concurrent callers need no order.</summary>
+    /// <summary>
+    /// Advances the offset. Values at or below the current offset are ignored, so concurrent calls may arrive in any order.
+    /// </summary>
     public void Advance(long offset)
     {
         Registration? first = null,
@@ -49,10 +51,10 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
             Volatile.Write(ref _current, offset);
     }
 
-    /// <summary>Ends all current and future waits.</summary>
+    /// <summary>Completes all current and future waits with the outcome <c>Closed</c>.</summary>
     public void Close() => EndWaits(WaitOutcome.Closed);
 
-    /// <summary>Ends the current waits, but not future ones.</summary>
+    /// <summary>Completes the current waits with the outcome <c>Interrupted</c>. Later waits are unaffected.</summary>
     public void Interrupt() => EndWaits(WaitOutcome.Interrupted);
 
     private void EndWaits(WaitOutcome outcome)
@@ -101,8 +103,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     }
 
     /// <summary>
-    /// Registers a waiter; null when it was signalled at once. Disposing the registration ends the wait, but a concurrent signal may still
-    /// arrive.
+    /// Registers a waiter for an offset. Returns null if the waiter was signalled immediately. Disposing the registration ends the wait,
+    /// but a concurrent signal may still arrive.
     /// </summary>
     public IDisposable? Register(long offset, IOffsetWaiter waiter)
     {
@@ -194,7 +196,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
 }
 
 /// <summary>
-/// Signalled once, when the wait ends. Runs on the thread that advanced the monitor, without a lock, and must return quickly.
+/// A callback that is invoked once, when a wait for an offset completes. Runs on the thread that advanced the monitor, without a lock, and
+/// must return quickly.
 /// </summary>
 public interface IOffsetWaiter
 {
@@ -210,6 +213,6 @@ public enum WaitOutcome
     /// <summary>The monitor was closed: the partition was moved or deleted, or the node stops.</summary>
     Closed,
 
-    /// <summary>The wait has become pointless although the monitor remains in use: the partition has another leader.</summary>
+    /// <summary>The wait was cancelled because the partition's leader changed. The monitor remains open.</summary>
     Interrupted,
 }

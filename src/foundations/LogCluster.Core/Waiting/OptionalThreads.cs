@@ -2,10 +2,13 @@
 #pragma warning disable RS0030
 namespace LogCluster.Core.Waiting;
 
-/// <summary>Starts threads that their caller can do without, because the host may allow no more.</summary>
+/// <summary>Starts helper threads on a best-effort basis, because the host may have reached its thread limit.</summary>
 public static class OptionalThreads
 {
-    /// <summary>Returns the threads that run <paramref name="work"/>: as many as the host allows, perhaps none.</summary>
+    /// <summary>
+    /// Starts up to <c>countMax</c> threads that run <paramref name="work"/>, and returns them. The host's thread limit may allow fewer, or
+    /// none.
+    /// </summary>
     public static IReadOnlyList<Thread> Start(int countMax, string name, ThreadStart work)
     {
         var threads = new List<Thread>();

@@ -34,7 +34,7 @@ public readonly struct RecordData : IEquatable<RecordData>
 
     public int Length => Region?.Length ?? _memory.Length;
 
-    /// <summary>The bytes in memory. Not for a region, which must be read through <see cref="Region"/>.</summary>
+    /// <summary>The records as in-memory bytes. If the value is a region, use <see cref="Region"/> instead.</summary>
     public ReadOnlyMemory<byte> Memory
     {
         get
@@ -60,8 +60,8 @@ public readonly struct RecordData : IEquatable<RecordData>
 }
 
 /// <summary>
-/// Bytes that are sent without a copy in the response, in practice a slice of a log segment. The region leases its source; the sender
-/// disposes it after the last byte.
+/// A byte range, typically part of a log segment, that is sent without being copied into the response buffer. The region leases its source;
+/// the sender disposes it after the last byte.
 /// </summary>
 public interface IByteRegion : IDisposable
 {
@@ -76,8 +76,8 @@ public interface IByteRegion : IDisposable
     void CopyTo(int offset, Span<byte> destination);
 
     /// <summary>
-    /// The file that contains the region and the position in it, for sendfile(2); null if there is none. It stays open until
-    /// <see cref="ReturnFile"/>, which the caller must call once for each file.
+    /// Borrows the region's file handle and position for sendfile(2); returns null if there is no file. Call <see cref="ReturnFile"/> once
+    /// per borrowed handle; the file stays open until then.
     /// </summary>
     SafeFileHandle? LendFile(out long position);
 

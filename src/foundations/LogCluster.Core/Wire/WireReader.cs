@@ -26,7 +26,9 @@ public ref struct WireReader
 
     public readonly bool Failed => Error != WireError.None;
 
-    /// <summary>The elements of all arrays and the tagged fields so far. Decoded, each takes far more memory than on the wire.</summary>
+    /// <summary>
+    /// The number of array elements and tagged fields read so far. Each uses far more memory when decoded than on the wire.
+    /// </summary>
     public int EntryCount { get; private set; }
 
     /// <summary>The limit for <c>EntryCount</c>. A message with more entries fails with <see cref="WireError.TooManyEntries"/>.</summary>
@@ -39,7 +41,7 @@ public ref struct WireReader
 
     public readonly int Position => _position;
 
-    /// <summary>Unread bytes; 0 after a fault, so that loops over the rest end.</summary>
+    /// <summary>The number of unread bytes. It is 0 after a read error, so that read loops terminate.</summary>
     public readonly int Remaining => Failed ? 0 : _span.Length - _position;
 
     public void Fail(WireError error)
@@ -48,7 +50,7 @@ public ref struct WireReader
             Error = error;
     }
 
-    /// <summary>Fails unless every byte was read.</summary>
+    /// <summary>Marks the reader as failed if any bytes remain unread.</summary>
     public void ExpectEnd()
     {
         if (Remaining != 0)
@@ -106,7 +108,7 @@ public ref struct WireReader
         return 0;
     }
 
-    /// <summary>The length of a compact string, bytes or array (sent as length + 1); -1 is null.</summary>
+    /// <summary>Reads the length of a compact string, byte field or array, encoded as length + 1. Returns -1 for null.</summary>
     public int ReadCompactLength()
     {
         var raw = ReadUnsignedVarint();
@@ -158,7 +160,7 @@ public ref struct WireReader
         return ReadOnlyMemory<byte>.Empty;
     }
 
-    /// <summary>A slice of exactly <paramref name="length"/> bytes.</summary>
+    /// <summary>Reads exactly <paramref name="length"/> bytes, as a slice of the message.</summary>
     public ReadOnlyMemory<byte> ReadRaw(int length)
     {
         var start = _position;
@@ -167,12 +169,12 @@ public ref struct WireReader
     }
 
     /// <summary>
-    /// The element count of an array. Fails if the elements, at <paramref name="elementBytesMin"/> bytes each, exceed the rest of the
-    /// message, so no list gets more capacity than the message justifies.
+    /// Reads an array's element count. Fails if that many elements of <paramref name="elementBytesMin"/> bytes cannot fit in the remaining
+    /// message, which prevents oversized allocations.
     /// </summary>
     public int ReadArrayLength(int elementBytesMin) => NotNullLength(ReadNullableArrayLength(elementBytesMin));
 
-    /// <summary>Like <see cref="ReadArrayLength"/>; -1 is null.</summary>
+    /// <summary>Reads a nullable array's element count, as <see cref="ReadArrayLength"/> does. Returns -1 for null.</summary>
     public int ReadNullableArrayLength(int elementBytesMin) => CheckArrayLength(ReadInt32(), elementBytesMin);
 
     public int ReadCompactArrayLength(int elementBytesMin) => NotNullLength(ReadCompactNullableArrayLength(elementBytesMin));
@@ -203,7 +205,7 @@ public ref struct WireReader
         return count;
     }
 
-    /// <summary>Reads a section of tagged fields of which the schema knows none; null if it is empty.</summary>
+    /// <summary>Reads the tagged fields of a struct whose schema declares no tags. Returns null if there are none.</summary>
     public List<UnknownTag>? ReadUnknownTags()
     {
         List<UnknownTag>? tags = null;
@@ -297,7 +299,9 @@ public enum WireError
     /// <summary>A version that the schema does not have.</summary>
     UnsupportedVersion,
 
-    /// <summary>More than <see cref="WireReader.EntriesMax"/> entries in all arrays, or many under a very long name.</summary>
+    /// <summary>
+    /// The message exceeds <see cref="WireReader.EntriesMax"/> entries, or nests too many entries under a very long name.
+    /// </summary>
     TooManyEntries,
 }
 
@@ -308,14 +312,17 @@ public static class WireLimits
     public const int TagsMax = 10_000;
 
     /// <summary>
-    /// Our own limit. A node hashes, stores or quotes a name once for each entry under it, as it does a group for each of its partitions.
-    /// So in a request, names longer than <see cref="UsualNameLengthMax"/> count with their length times those entries.
+    /// The per-request limit on name length multiplied by the entries under that name, such as a group's partitions. It applies to names
+    /// longer than <see cref="UsualNameLengthMax"/>, because a node hashes, stores or quotes the name once per entry. Kafka has no such
+    /// limit.
     /// </summary>
     public const int RepeatedLettersMax = 4 << 20;
 
     public const int UsualNameLengthMax = 1_024;
 
-    /// <summary>The longest classic string. A compact one could be longer, but could then not be written in older versions.</summary>
+    /// <summary>
+    /// The maximum string size, set by the classic encoding. A longer compact string could not be written in older versions.
+    /// </summary>
     public const int StringBytesMax = short.MaxValue;
 }
 

@@ -19,25 +19,25 @@ public sealed class WireWriter : IDisposable
 
     public WireWriter(int capacityBytes = 512) => _buffer = BytePool.Rent(capacityBytes);
 
-    /// <summary>Bytes in memory, without regions.</summary>
+    /// <summary>The number of bytes written to the buffer, excluding regions.</summary>
     public int Position => _position;
 
-    /// <summary>Bytes in memory and in regions.</summary>
+    /// <summary>The total number of bytes written, including regions.</summary>
     public long TotalLength => _position + _regionBytes;
 
     /// <summary>The memory that the frame occupies until it is sent: its own bytes, and the bodies that it references.</summary>
     public int MemoryBytes => _position + _bodyBytes;
 
-    /// <summary>Smaller parts of a body are copied, which costs less than a separate system call.</summary>
+    /// <summary>
+    /// The minimum size of a body slice that is sent as a region. Copying a smaller slice costs less than a separate system call.
+    /// </summary>
     private static int BodyRegionBytesMin => Knob.Of(16 << 10);
 
     public ReadOnlyMemory<byte> WrittenMemory => _buffer.AsMemory(0, _position);
 
     public ReadOnlySpan<byte> WrittenSpan => _buffer.AsSpan(0, _position);
 
-    /// <summary>
-    /// The regions of files in the frame, each with the position in memory before which it must be sent, in ascending order.
-    /// </summary>
+    /// <summary>The frame's regions in order, each with the buffer position at which the sender must insert it.</summary>
     public IReadOnlyList<(int At, IByteRegion Region)> Regions => _regions ?? [];
 
     private Span<byte> Reserve(int count)

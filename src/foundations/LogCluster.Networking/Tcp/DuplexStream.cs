@@ -1,6 +1,8 @@
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>The base of a connection under an <c>SslStream</c>. A subclass overrides the asynchronous read and write of memory.</summary>
+/// <summary>
+/// The base class for streams that an <c>SslStream</c> wraps. Subclasses override the memory-based <c>ReadAsync</c> and <c>WriteAsync</c>.
+/// </summary>
 public abstract class DuplexStream : Stream
 {
     public override bool CanRead => true;

@@ -14,12 +14,11 @@ internal sealed class EventLoop : SynchronizationContext
     public const int BytesPerTurnMax = 512 << 10;
 
     /// <summary>
-    /// The time between two checks of the supervisor while one thread keeps up. More checks would cost a twentieth of the CPU of small
-    /// batches.
+    /// The supervisor's check interval while one thread handles the load. More frequent checks would cost 5% of the CPU with small batches.
     /// </summary>
     private const int CalmIntervalMs = 8;
 
-    /// <summary>The time until the next check otherwise. The supervisor helps when work waits at two checks in a row.</summary>
+    /// <summary>The supervisor's check interval under load. It adds a thread if work is waiting at two consecutive checks.</summary>
     private const int AlertIntervalMs = 2;
 
     /// <summary>The number of idle checks after which the supervisor sleeps until there is work.</summary>
@@ -35,7 +34,8 @@ internal sealed class EventLoop : SynchronizationContext
     private static readonly TimeSpan PollIntervalMax = TimeSpan.FromMicroseconds(500);
 
     /// <summary>
-    /// A low-priority waiter continues after this time. Counting only callbacks would stall it for 128 long dead-letter turns.
+    /// The maximum time that callbacks run ahead of a low-priority waiter. A count limit alone could delay it by 128 slow dead-letter
+    /// callbacks.
     /// </summary>
     private static readonly TimeSpan RoundMax = TimeSpan.FromMilliseconds(4);
 
@@ -72,8 +72,8 @@ internal sealed class EventLoop : SynchronizationContext
     private int _activeThreads;
 
     /// <summary>
-    /// Up to so many threads wake each other as soon as callbacks wait, because the load has just needed them. One processor is left to
-    /// the supervisor's choice, so a node with two never pays for these wake-ups.
+    /// The number of threads that may be activated without waiting for the supervisor, based on recent load. One processor is left for the
+    /// supervisor to assign, so two-processor nodes never incur these wakeups.
     /// </summary>
     private volatile int _threadsOnCall = 1;
     private long _onCallEndMs;
@@ -85,10 +85,10 @@ internal sealed class EventLoop : SynchronizationContext
         new Thread(Supervise) { Name = "loop supervisor", IsBackground = true }.UnsafeStart();
     }
 
-    /// <summary>The loop of clients and replicas. It starts when it is first used.</summary>
+    /// <summary>The event loop for client and replication traffic. It starts on first use.</summary>
     public static Lazy<EventLoop> DataPlane { get; } = new(() => new(Environment.ProcessorCount));
 
-    /// <summary>The loop of the quorum and of heartbeats, which no client can keep busy.</summary>
+    /// <summary>The event loop for controller quorum traffic and heartbeats, isolated from client load.</summary>
     public static Lazy<EventLoop> ControlPlane { get; } = new(() => new(Environment.ProcessorCount));
 
     /// <summary>The loop that copies, checksums, reads and writes very large messages. It leaves half of the processors free.</summary>
@@ -96,7 +96,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     public SocketPoller Poller { get; } = new();
 
-    /// <summary>True on a thread of a loop whose current callback has run for long.</summary>
+    /// <summary>Whether the caller is in an event loop callback that has run longer than <c>CallbackMsMax</c>.</summary>
     public static bool IsCallbackSlow => _current is not null && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
 
     private bool HasWork => !_queue.IsEmpty || !_lowPriorityQueue.IsEmpty;
@@ -114,7 +114,7 @@ internal sealed class EventLoop : SynchronizationContext
         return turn.Task;
     }
 
-    /// <summary>Starts <paramref name="work"/> on the loop, where it also continues after each of its waits.</summary>
+    /// <summary>Runs <paramref name="work"/> on the event loop, including its continuations after each await.</summary>
     public Task RunAsync(Func<Task> work)
     {
         var started = new TaskCompletionSource<Task>();
@@ -206,7 +206,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void OnCallbackStarting() => (_hasStartedCallback, _callbackStartedMs) = (true, Environment.TickCount64);
 
-    /// <summary>Polls the sockets; false while another thread does.</summary>
+    /// <summary>Polls the sockets. Returns false if another thread is already polling.</summary>
     private bool TryPoll()
     {
         if (Interlocked.Exchange(ref _isPolling, true))
@@ -247,8 +247,8 @@ internal sealed class EventLoop : SynchronizationContext
     private bool IsIdle => Volatile.Read(ref _activeThreads) == 1 && _isPolling;
 
     /// <summary>
-    /// Gets another thread for the work that waits. More threads than processors help only while the others are blocked. Otherwise they
-    /// only cost memory: each may decompress a large batch.
+    /// Wakes or starts a thread to run queued work. Exceeding the processor count helps only if other threads are blocked. Otherwise extra
+    /// threads waste memory, because each may decompress a large batch.
     /// </summary>
     private void WakeOrAddThread(int stuckChecks)
     {
@@ -282,12 +282,12 @@ internal sealed class EventLoop : SynchronizationContext
         }
     }
 
-    /// <summary>Threads that sleep until they are needed. The last one is woken first, so that the others can time out.</summary>
+    /// <summary>A stack of idle threads. The most recently idle thread is woken first, so that the others can time out.</summary>
     private sealed class Sleepers
     {
         private readonly List<ManualResetEventSlim> _alarms = [];
 
-        /// <summary>Sleeps until it is woken; false after the timeout.</summary>
+        /// <summary>Blocks the calling thread until it is woken. Returns false on timeout.</summary>
         public bool TrySleep(TimeSpan timeout) => TrySleep(() => true, timeout);
 
         /// <summary>

@@ -9,7 +9,7 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 internal sealed class FrameSender(IByteTransport transport)
 {
-    /// <summary>Large enough to make system calls cheap, small enough to stay in the processor's cache between read and send.</summary>
+    /// <summary>The maximum send buffer size: large enough to amortize system calls, and small enough to stay in the CPU cache.</summary>
     private const int ChunkBytesMax = 256 * 1024;
 
     /// <summary>The minimum send buffer size, which fits many produce responses.</summary>
@@ -21,7 +21,8 @@ internal sealed class FrameSender(IByteTransport transport)
     private const int SendFileBytesMin = 32 * 1024;
 
     /// <summary>
-    /// Small parts that wait for the next ones. Rented until they are sent: a slow reader of a large region must not hold it.
+    /// The buffer that coalesces small writes. It is returned after each flush, so that a slow transfer of a large region does not retain
+    /// it.
     /// </summary>
     private byte[] _chunk = [];
     private int _chunkBytes;
@@ -35,7 +36,7 @@ internal sealed class FrameSender(IByteTransport transport)
     private int TurnBytesLeft => EventLoop.BytesPerTurnMax - _bytesInTurn;
 
     /// <summary>Sends one frame, including its regions.</summary>
-    /// <param name="hasMore">The end of the frame may wait for the next one.</param>
+    /// <param name="hasMore">Whether another frame follows, so that the last bytes may be buffered and sent with it.</param>
     public ValueTask SendAsync(WireWriter frame, bool hasMore) =>
         frame.TotalLength == frame.Position && _filled == 0 && !hasMore
             ? SendMemoryAsync(frame.WrittenMemory, hasMore)
@@ -108,7 +109,7 @@ internal sealed class FrameSender(IByteTransport transport)
         }
     }
 
-    /// <summary>The free bytes of the chunk, at least one.</summary>
+    /// <summary>The free space in the send buffer, which is rented on demand. Never empty.</summary>
     private Span<byte> Room => (_chunk.Length > 0 ? _chunk : _chunk = BytePool.Rent(_chunkBytes)).AsSpan(_filled);
 
     private ValueTask AdvanceAsync(int count) => (_filled += count) == _chunk.Length ? FlushAsync() : default;
@@ -133,7 +134,10 @@ internal sealed class FrameSender(IByteTransport transport)
         }
     }
 
-    /// <summary>Returns true if the current turn is used up. The caller then yields to other connections.</summary>
+    /// <summary>
+    /// Resets the per-turn byte allowance if it is exhausted, and returns whether it was. If so, the caller must yield to other
+    /// connections.
+    /// </summary>
     private bool TryBeginTurn()
     {
         if (TurnBytesLeft > 0)

@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// The bytes under the frames of one connection. Calls throw <see cref="IOException"/>, and after the disposal
+/// The byte stream that carries one connection's frames. Calls throw <see cref="IOException"/>, and after the disposal
 /// <see cref="ObjectDisposedException"/>. One reader and one writer at a time; any thread may dispose it.
 /// </summary>
 internal interface IByteTransport : IDisposable
@@ -16,7 +16,7 @@ internal interface IByteTransport : IDisposable
     /// </summary>
     int Receive(Span<byte> destination);
 
-    /// <summary>Completes, but never fails, when another <see cref="Receive"/> is worthwhile, whatever the last one returned.</summary>
+    /// <summary>Waits until <see cref="Receive"/> may make progress, regardless of its previous result. Never fails.</summary>
     ValueTask WaitToReceiveAsync();
 
     /// <summary>Sends bytes, and returns how many were sent. The count may be zero after a wait.</summary>
@@ -37,6 +37,6 @@ internal interface ISocketTransport : IByteTransport
 /// <summary>A transport that sends from a file without a copy.</summary>
 internal interface IFileTransport : ISocketTransport
 {
-    /// <summary>Returns how many of the bytes were sent, which may be none after a wait.</summary>
+    /// <summary>Sends a file range, and returns the number of bytes sent. The count may be zero after a wait.</summary>
     ValueTask<int> SendAsync(SafeFileHandle file, long position, int length);
 }

@@ -10,10 +10,10 @@ internal static unsafe partial class LinuxCalls
     private const int TryAgain = 11;
     private const int Interrupted = 4;
 
-    /// <summary>The last call of this thread would have had to wait (EAGAIN).</summary>
+    /// <summary>Whether this thread's last system call failed because it would block (EAGAIN).</summary>
     public static bool WouldBlock => Marshal.GetLastPInvokeError() == TryAgain;
 
-    /// <summary>A signal ended the last call of this thread (EINTR).</summary>
+    /// <summary>Whether a signal interrupted this thread's last system call (EINTR).</summary>
     public static bool WasInterrupted => Marshal.GetLastPInvokeError() == Interrupted;
 
     /// <summary>Why the last call of this thread failed.</summary>

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Opens the sockets of a listener. An empty host, <c>0.0.0.0</c> and <c>::</c> stand for all addresses of both families, as in Java. A
-/// name stands for each of its addresses that this machine has, because clients differ in which one they take.
+/// Opens a listener's sockets. An empty host, <c>0.0.0.0</c> and <c>::</c> bind all IPv4 and IPv6 addresses, as in Java. A host name binds
+/// all of its local addresses, because clients may choose any of them.
 /// </summary>
 public static class ListeningSockets
 {
@@ -14,12 +14,12 @@ public static class ListeningSockets
     /// </summary>
     private const string Localhost = "localhost";
 
-    /// <summary>How often to draw a free port. One that is free on the first address may be taken on another.</summary>
+    /// <summary>The maximum number of attempts to find a port that is free on all of a listener's addresses.</summary>
     private const int PortDrawsMax = 10;
 
     /// <summary>
-    /// Returns at least one socket, all on one port, those for IPv4 first. The caller disposes them. Blocks while it looks a name up.
-    /// Throws <see cref="SocketException"/>.
+    /// Opens one or more listening sockets on the same port, IPv4 first. The caller disposes them. Blocks during DNS lookup. Throws
+    /// <see cref="SocketException"/>.
     /// </summary>
     public static IReadOnlyList<Socket> Open(PeerAddress address, int backlog) =>
         Open(

@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Threads for the expensive work that any stranger can ask for: handshakes and the hashing of passwords. A flood of it takes half of the
-/// processors at most, and blocks neither the event loops nor the thread pool. A thread ends when no work is left. Thread-safe.
+/// Runs TLS handshakes and password hashing, which unauthenticated peers can trigger, on dedicated threads. A flood uses at most half the
+/// processors, and blocks neither the event loops nor the thread pool. Idle threads exit. Thread-safe.
 /// </summary>
 public static class LoginThreads
 {
@@ -16,8 +16,8 @@ public static class LoginThreads
     private static int _threadCount;
 
     /// <summary>
-    /// Runs work when its turn has come. For callers that no limit of connections bounds: one at a time may use the threads. One that is
-    /// cancelled before its turn costs nothing, and gets <see cref="OperationCanceledException"/>.
+    /// Runs authentication work one call at a time, for callers that no connection limit restricts. If cancelled while queued, it skips the
+    /// work and throws <see cref="OperationCanceledException"/>.
     /// </summary>
     public static async Task<T> TakeTurnAsync<T>(Func<Task<T>> work, CancellationToken cancellation)
     {
@@ -46,7 +46,7 @@ public static class LoginThreads
         }
     }
 
-    /// <summary>The code after the await runs on one of the threads, until it waits again.</summary>
+    /// <summary>Switches the awaiting code to an authentication thread until its next await.</summary>
     internal static Entry EnterAsync() => new(Enqueue);
 
     private static void Enqueue(Action continuation)

@@ -13,7 +13,10 @@ public static class OutgoingSockets
     private const int KeepAliveIdleSeconds = 30;
     private const int KeepAliveIntervalSeconds = 10;
 
-    /// <summary>A <see cref="SocketsHttpHandler.ConnectCallback"/> that treats names as all other connections do.</summary>
+    /// <summary>
+    /// Opens an HTTP connection with the same name resolution as other connections. Use it as a
+    /// <see cref="SocketsHttpHandler.ConnectCallback"/>.
+    /// </summary>
     public static async ValueTask<Stream> ConnectHttpAsync(SocketsHttpConnectionContext context, CancellationToken cancellation) =>
         new NetworkStream(
             await ConnectAsync(new PeerAddress(context.DnsEndPoint.Host, context.DnsEndPoint.Port), ConnectAsync, cancellation),
@@ -51,7 +54,7 @@ public static class OutgoingSockets
         }
     }
 
-    /// <summary>A socket with TCP keepalive, not yet connected.</summary>
+    /// <summary>Creates an unconnected socket with TCP keepalive enabled.</summary>
     internal static Socket Create(IPEndPoint endPoint)
     {
         var socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);

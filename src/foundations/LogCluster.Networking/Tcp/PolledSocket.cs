@@ -17,12 +17,14 @@ internal sealed class PolledSocket : IFileTransport
     private readonly uint _key;
     private readonly Readiness _readable = new();
 
-    /// <summary>The last receive filled its destination. The system reports only new bytes, not those that did not fit.</summary>
+    /// <summary>
+    /// Whether the last receive filled its buffer, so unread bytes may remain. The kernel signals only newly arrived bytes.
+    /// </summary>
     private bool _mayHaveMore;
 
     /// <summary>
-    /// Takes over a socket that is connected or connecting. After an asynchronous call on it, each of its events would also wake a thread
-    /// of the runtime.
+    /// Takes ownership of a connected or connecting socket. Avoid .NET asynchronous calls on the socket, or each event will also wake a
+    /// runtime thread.
     /// </summary>
     public PolledSocket(Socket socket, SocketPoller poller)
     {
@@ -33,7 +35,7 @@ internal sealed class PolledSocket : IFileTransport
 
     public Readiness Writable { get; } = new();
 
-    /// <summary>True when the peer has closed or reset the connection, also while bytes of it are unread.</summary>
+    /// <summary>Whether the peer has closed or reset the connection, even if unread bytes remain.</summary>
     public bool HasPeerClosed => _readable.IsSignalledForever;
 
     public int UnreadBytes => _socket.Available;

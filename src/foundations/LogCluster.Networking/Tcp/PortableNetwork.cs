@@ -15,7 +15,9 @@ public sealed class PortableNetwork(TcpNetworkOptions options) : SocketNetwork(o
         Adopt(await OutgoingSockets.ConnectAsync(endPoint, cancellation));
 }
 
-/// <summary>Waits with a read of no bytes, and then reads without blocking. So an idle connection holds no buffer.</summary>
+/// <summary>
+/// A socket transport that waits with zero-byte reads and then reads without blocking, so idle connections hold no buffer.
+/// </summary>
 internal sealed class PortableSocket : ISocketTransport
 {
     private readonly Socket _socket;

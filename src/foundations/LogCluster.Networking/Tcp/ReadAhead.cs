@@ -4,10 +4,10 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Receives more than its reader asks for, so that one system call brings the size field, the body, and often the next frames. It has a
-/// buffer only while bytes are left in it, so an idle connection has none. Belongs to the reader of the socket.
+/// Buffers socket reads, so that one system call can receive a size field, a body and often further frames. The buffer is released when
+/// empty, so idle connections hold none. Only the socket's reader may use it.
 /// </summary>
-/// <param name="bufferBytes">Larger pieces go straight to their destination, because the copy would cost more than a system call.</param>
+/// <param name="bufferBytes">The buffer size. Larger reads bypass the buffer, because copying would cost more than a system call.</param>
 internal sealed class ReadAhead(IByteTransport transport, int bufferBytes = 16 * 1024)
 {
     private ArraySegment<byte> _left;

@@ -3,8 +3,8 @@ using System.Threading.Tasks.Sources;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Lets the one reader, or the one writer, of a socket wait until another attempt is worthwhile. A signal without a waiter ends the next
-/// wait. Waiters continue on their own scheduler, and a wait allocates nothing. Thread-safe.
+/// Signals socket readiness to a single reader or writer. A signal without a waiter completes the next wait. Waiters continue on their own
+/// scheduler, and a wait allocates nothing. Thread-safe.
 /// </summary>
 internal sealed class Readiness : IValueTaskSource
 {
@@ -19,8 +19,7 @@ internal sealed class Readiness : IValueTaskSource
     public bool IsSignalledForever => _isSignalledForever;
 
     /// <summary>
-    /// Waits until the socket is ready. Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the
-    /// others.
+    /// Waits until the socket is ready. Always yields, even if already signalled, so that a busy socket cannot starve other sockets.
     /// </summary>
     public ValueTask WaitAsync()
     {

@@ -4,7 +4,7 @@ using LogCluster.Core.Buffers;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>A network of TCP sockets. A subclass decides how it waits for them. Thread-safe.</summary>
+/// <summary>The base class of TCP networks. Subclasses implement waiting for socket readiness. Thread-safe.</summary>
 public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
 {
     protected TcpNetworkOptions Options => options;
@@ -47,7 +47,7 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
 
     private protected abstract ISocketTransport TransportOf(Socket connected);
 
-    /// <summary>Takes over a connected socket, and closes it after a failure.</summary>
+    /// <summary>Wraps a connected socket in a frame channel that owns it. Closes the socket if setup fails.</summary>
     internal IFrameChannel Adopt(Socket connected)
     {
         ISocketTransport? transport = null;
@@ -73,7 +73,7 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
         return new TcpFrameChannel(transport, options) { Local = AddressOf(socket.LocalEndPoint), Remote = AddressOf(remote) };
     }
 
-    /// <summary>Spells an address as ACLs and quotas do: an IPv4 client of an IPv6 socket has its IPv4 address.</summary>
+    /// <summary>Converts an endpoint to the address format of ACLs and quotas. IPv4-mapped IPv6 addresses become IPv4 addresses.</summary>
     public static PeerAddress AddressOf(EndPoint? endPoint) =>
         endPoint is IPEndPoint { Address: var address, Port: var port }
             ? new PeerAddress(Spell(address), port)
@@ -90,13 +90,13 @@ public sealed record TcpNetworkOptions
     /// <summary><c>socket.request.max.bytes</c>: the largest accepted frame.</summary>
     public int FrameBytesMax { get; init; } = UsualFrameBytesMax;
 
-    /// <summary><c>socket.listen.backlog.size</c>.</summary>
+    /// <summary><c>socket.listen.backlog.size</c>: the maximum number of connections waiting to be accepted.</summary>
     public int Backlog { get; init; } = 50;
 
-    /// <summary><c>socket.send.buffer.bytes</c>; -1 leaves it to the operating system.</summary>
+    /// <summary><c>socket.send.buffer.bytes</c>: the socket send buffer size; -1 uses the system default.</summary>
     public int SendBufferBytes { get; init; } = -1;
 
-    /// <summary><c>socket.receive.buffer.bytes</c>; -1 leaves it to the operating system.</summary>
+    /// <summary><c>socket.receive.buffer.bytes</c>: the socket receive buffer size; -1 uses the system default.</summary>
     public int ReceiveBufferBytes { get; init; } = -1;
 
     /// <summary>The shared budget of all received frames until they are disposed; null for no limit.</summary>

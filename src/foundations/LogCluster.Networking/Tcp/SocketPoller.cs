@@ -18,7 +18,8 @@ internal sealed class SocketPoller
     private const uint EdgeTriggered = 1u << 31;
 
     /// <summary>
-    /// The size of <c>struct epoll_event</c>, which only x86-64 packs. The first word has the events, the last one our key.
+    /// The size of <c>struct epoll_event</c> in 32-bit words; it is packed only on x86-64. The event mask comes first, and the socket key
+    /// last.
     /// </summary>
     private static readonly int EventWords = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 3 : 4;
 
@@ -53,10 +54,10 @@ internal sealed class SocketPoller
 
     public void Remove(uint key) => _sockets.TryRemove(key, out _);
 
-    /// <summary>Ends the current or the next wait of <see cref="Poll"/>.</summary>
+    /// <summary>Interrupts the current blocking <see cref="Poll"/>, or the next call if none is running.</summary>
     public void Wake() => _ = LinuxCalls.EventAdd(_wakeUps, 1);
 
-    /// <summary>Signals the sockets that have become ready since the last call. May return without any.</summary>
+    /// <summary>Signals the sockets that have become ready since the last call. May return without signalling any socket.</summary>
     public void Poll(bool mayWait)
     {
         var count = LinuxCalls.EpollWait(_epoll, _events, EventsMax, mayWait ? Timeout.Infinite : 0);

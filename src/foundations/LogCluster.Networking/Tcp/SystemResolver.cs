@@ -4,16 +4,18 @@ using System.Runtime.InteropServices;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>Looks names up as the operating system is configured to. Thread-safe.</summary>
+/// <summary>Resolves host names with the operating system's resolver. Thread-safe.</summary>
 internal static partial class SystemResolver
 {
-    /// <summary>EAI_NONAME.</summary>
+    /// <summary>The <c>getaddrinfo</c> error code for an unknown host name (EAI_NONAME).</summary>
     private const int UnknownName = -2;
 
-    /// <summary>The names that this process connects to.</summary>
+    /// <summary>The process-wide DNS cache for outgoing connections.</summary>
     public static HostNames Names { get; } = new(LookUpAsync, TimeProvider.System);
 
-    /// <summary>Returns at least one address, or throws <see cref="SocketException"/>. May block for many seconds.</summary>
+    /// <summary>
+    /// Resolves a host name to one or more addresses, or throws <see cref="SocketException"/>. May block for many seconds.
+    /// </summary>
     public static IReadOnlyList<IPAddress> LookUp(string name)
     {
         try

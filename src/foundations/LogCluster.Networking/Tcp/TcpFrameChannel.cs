@@ -5,19 +5,23 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>Frames over a TCP socket. Receives the body into one contiguous buffer.</summary>
+/// <summary>Sends and receives frames over a TCP socket. Each frame body is received into one contiguous buffer.</summary>
 internal sealed class TcpFrameChannel : IFrameChannel
 {
-    /// <summary>The first buffer of a frame: announcing a large frame must not cost memory. Most frames fit.</summary>
+    /// <summary>
+    /// The maximum initial buffer size, which fits most frames. It prevents a peer from reserving memory just by announcing a large frame.
+    /// </summary>
     private const int FirstPieceBytes = 128 * 1024;
 
     /// <summary>
-    /// The growth of a full buffer. Copying then costs a sixteenth of the frame, and a client holds at most sixteen times what it sent.
+    /// The factor by which a full receive buffer grows. Copying then costs a sixteenth of the frame, and a client holds at most sixteen
+    /// times what it sent.
     /// </summary>
     private const int GrowthFactor = 16;
 
     /// <summary>
-    /// A small first request bypasses the budget, so that another broker can identify itself when clients have exhausted theirs.
+    /// The size up to which a connection's first request bypasses the budget. Brokers can then identify themselves even when clients have
+    /// exhausted the memory.
     /// </summary>
     private const int UnbudgetedFirstFrameBytesMax = 16 * 1024;
 
@@ -29,7 +33,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     private readonly CancellationTokenSource _closing = new();
 
-    /// <summary>Cancelled while frames may exceed the budget.</summary>
+    /// <summary>Interrupts waits for memory. It is in the cancelled state while frames may exceed the budget.</summary>
     private volatile CancellationTokenSource _overdraft = new();
     private Framing _framing = Framing.Kafka;
     private byte[] _header = new byte[Framing.Kafka.HeaderBytes];

@@ -2,7 +2,9 @@ using System.Net.Sockets;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>Accepts connections on all sockets of a listener, and owns them. One caller at a time, until it gets null.</summary>
+/// <summary>
+/// Owns a listener's sockets and accepts connections on all of them. Accept calls must not overlap, and must stop after a null result.
+/// </summary>
 internal sealed class TcpFrameListener(PeerAddress address, IReadOnlyList<Socket> sockets, SocketNetwork network) : IFrameListener
 {
     /// <summary>The pause after a failed accept, for example without free file descriptors, so that the loop does not spin.</summary>

@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>Asks the kernel whether some threads sleep. A thread that computes, or waits for a processor, does not. Thread-safe.</summary>
+/// <summary>
+/// Queries the kernel for whether a set of threads is blocked. Running and runnable threads do not count as blocked. Thread-safe.
+/// </summary>
 internal sealed class ThreadStates
 {
     private readonly ConcurrentDictionary<int, string> _files = new();
@@ -11,8 +13,10 @@ internal sealed class ThreadStates
 
     public void RemoveCurrent() => _files.TryRemove(Environment.CurrentManagedThreadId, out _);
 
-    /// <summary>Says whether the threads are all blocked in the kernel. False also when the kernel does not say.</summary>
-    /// <param name="countMin">With fewer threads, one is still starting.</param>
+    /// <summary>Returns whether all threads are blocked in the kernel; false if their state cannot be read.</summary>
+    /// <param name="countMin">
+    /// The expected thread count. If fewer are registered, a thread is still starting and the result is false.
+    /// </param>
     public bool AreAllAsleep(int countMin)
     {
         try

@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// TLS on a socket. It waits with reads of no bytes, so an idle connection holds no buffer. Its waits use the pooling builder:
-/// after an ordinary task <see cref="SslStream"/> would leave the event loop for the thread pool.
+/// Runs TLS over a socket. It waits with zero-byte reads, so idle connections hold no buffer. Waits use the pooling async method builder,
+/// because an ordinary task would move <see cref="SslStream"/> from the event loop to the thread pool.
 /// </summary>
 internal sealed class TlsTransport : IByteTransport
 {
@@ -145,7 +145,8 @@ internal sealed class TlsTransport : IByteTransport
         }
 
         /// <summary>
-        /// Reports the end of the stream. After an arrival the stream above lacks bytes only at the end of the connection.
+        /// Always reports end of stream. <c>SslStream</c> reads synchronously only after a completed wait, and then lacks bytes only if the
+        /// connection has closed.
         /// </summary>
         public override int Read(byte[] buffer, int offset, int count) => 0;
 

@@ -23,7 +23,7 @@ internal static class DefaultValue
             };
     }
 
-    /// <summary>The default as an expression.</summary>
+    /// <summary>Returns the C# expression for a field's default value.</summary>
     public static string Expression(FieldSchema field)
     {
         if (field.DefaultsToNull)
@@ -44,7 +44,7 @@ internal static class DefaultValue
         };
     }
 
-    /// <summary>Whether it equals the default of the C# type.</summary>
+    /// <summary>Returns whether a field's default equals the default of its C# type.</summary>
     public static bool IsImplicit(FieldSchema field) =>
         Expression(field) is "null" or "0" or "0d" or "false" or "Uuid.Zero" or "ErrorCode.None" or "RecordData.Null"
         || (Expression(field) == "ReadOnlyMemory<byte>.Empty" && field.Nullable.IsEmpty);
@@ -52,7 +52,7 @@ internal static class DefaultValue
     /// <summary>Whether the default is a new object: a list or a struct.</summary>
     public static bool IsObject(FieldSchema field) => Expression(field) is "[]" or "new()";
 
-    /// <summary>The condition that <paramref name="value"/> is not the default.</summary>
+    /// <summary>Returns a C# condition that is true if <paramref name="value"/> differs from the field's default.</summary>
     public static string Differs(FieldSchema field, string value)
     {
         var isNullable = !field.Nullable.IsEmpty;

@@ -35,7 +35,7 @@ internal sealed class FieldContext(MessageSchema message, StructSchema owner, Fi
     public string NullableWord(int version) => IsNullable(version) ? "Nullable" : "";
 }
 
-/// <summary>The C# types of the schema types.</summary>
+/// <summary>Maps schema types to C# types.</summary>
 internal static class CSharpType
 {
     /// <summary>
@@ -69,7 +69,7 @@ internal static class CSharpType
             _ => $"{(field.Type.IsShared ? "LogCluster.Protocol" : message.Name)}.{field.Type.StructName}",
         };
 
-    /// <summary>The suffix of the methods of reader and writer: ReadInt32, WriteInt32.</summary>
+    /// <summary>Returns the type suffix of the reader and writer methods, such as <c>Int32</c> in <c>ReadInt32</c>.</summary>
     public static string MethodSuffix(WireType type) =>
         type switch
         {

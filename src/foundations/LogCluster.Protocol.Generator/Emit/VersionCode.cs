@@ -2,10 +2,12 @@ using LogCluster.Protocol.Generator.Model;
 
 namespace LogCluster.Protocol.Generator.Emit;
 
-/// <summary>C# code that depends on the version of the message.</summary>
+/// <summary>Generates C# code that branches on the message version.</summary>
 internal static class VersionCode
 {
-    /// <summary>The condition for <paramref name="versions"/> within <paramref name="context"/>; null if it is always true.</summary>
+    /// <summary>
+    /// Returns a C# condition that selects <paramref name="versions"/> within <paramref name="context"/>; null if it would always be true.
+    /// </summary>
     public static string? Condition(VersionRange versions, VersionRange context)
     {
         var fromBelow = versions.Lowest > context.Lowest;
@@ -37,7 +39,7 @@ internal static class VersionCode
         return pieces;
     }
 
-    /// <summary>An expression that depends on the version.</summary>
+    /// <summary>Returns a C# expression that selects the rendered code for each message version.</summary>
     public static string Expression(VersionRange versions, Func<int, string> render)
     {
         var pieces = Pieces(versions, render);
@@ -46,7 +48,7 @@ internal static class VersionCode
         );
     }
 
-    /// <summary>A statement that depends on the version, by if and else.</summary>
+    /// <summary>Writes an if/else chain that selects the rendered statement for each message version.</summary>
     public static void Statement(CodeWriter code, VersionRange versions, Func<int, string> render)
     {
         var pieces = Pieces(versions, render);

@@ -5,7 +5,7 @@ namespace LogCluster.Protocol.Generator.Emit;
 /// <summary>The minimum size of encoded values, to check the length of an array against the rest of the message.</summary>
 internal static class WireSize
 {
-    /// <summary>The minimum size of an element in any of these versions.</summary>
+    /// <summary>Returns the smallest encoded size of an array element across the given versions, in bytes.</summary>
     public static int ElementMin(MessageSchema message, FieldSchema field, VersionRange versions)
     {
         var smallest = int.MaxValue;

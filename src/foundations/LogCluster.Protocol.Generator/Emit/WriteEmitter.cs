@@ -104,7 +104,7 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
             ? $"MessageRules.Shorten({value})"
             : value;
 
-    /// <summary>The property, with a check if this version does not allow null.</summary>
+    /// <summary>Returns the expression that reads a field's property, adding a null check if this version forbids null.</summary>
     private static string NotNull(FieldContext field, int version)
     {
         var mayBeNull = field.HasNull || field.Type is { Element: WireType.Records, IsArray: false };

@@ -26,7 +26,7 @@ internal sealed class EquatableArray<T>(IEnumerable<T> items) : IEquatable<Equat
 }
 
 /// <summary>
-/// Line and column, from 0, for diagnostics. All positions are equal, as a field on another line changes neither the model nor the
+/// A zero-based line and column for diagnostics. All positions compare equal, because line numbers affect neither the model nor the
 /// generated code.
 /// </summary>
 internal readonly struct SourcePosition(int line, int column) : IEquatable<SourcePosition>

@@ -19,7 +19,7 @@ internal sealed record FieldSchema
 
     public int? Tag { get; init; }
 
-    /// <summary>Whether the field is not compact in flexible versions.</summary>
+    /// <summary>Whether the field uses the classic, non-compact encoding even in flexible versions.</summary>
     public bool Classic { get; init; }
 
     public string? Comment { get; init; }

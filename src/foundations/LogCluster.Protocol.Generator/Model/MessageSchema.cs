@@ -6,7 +6,7 @@ internal sealed record MessageSchema
 
     public required string Name { get; init; }
 
-    /// <summary>The API key or record type, if the kind has one.</summary>
+    /// <summary>The message's API key or record type number; null for message kinds that have neither.</summary>
     public int? Key { get; init; }
 
     public required VersionRange Versions { get; init; }
@@ -16,7 +16,7 @@ internal sealed record MessageSchema
     /// <summary>Whether the newest version is unstable and not announced.</summary>
     public bool LatestUnstable { get; init; }
 
-    /// <summary>The name of the response to a request, and the reverse.</summary>
+    /// <summary>The name of the paired message: a request's response, or a response's request.</summary>
     public string? Counterpart { get; init; }
 
     public string? Comment { get; init; }

@@ -19,7 +19,7 @@ internal readonly record struct VersionRange(short Lowest, short Highest)
         return both.IsEmpty ? None : both;
     }
 
-    /// <summary>Reads "3", "3+" or "3-13".</summary>
+    /// <summary>Parses a version range such as "3", "3+" or "3-13". Returns false for invalid text.</summary>
     public static bool TryParse(string text, out VersionRange range)
     {
         range = None;

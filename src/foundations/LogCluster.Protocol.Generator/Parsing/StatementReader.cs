@@ -128,5 +128,5 @@ internal sealed class StatementReader(string text)
     }
 }
 
-/// <summary>A word, a text with its quotes, or a brace.</summary>
+/// <summary>A schema token: a word, a quoted string or a brace.</summary>
 internal readonly record struct Token(string Text, SourcePosition Position);

@@ -1,5 +1,5 @@
 namespace System.Diagnostics.CodeAnalysis;
 
-/// <summary>What the compiler puts on the copy constructor of a record with required members.</summary>
+/// <summary>A polyfill that the compiler applies to the copy constructor of a record with required members.</summary>
 [AttributeUsage(AttributeTargets.Constructor)]
 internal sealed class SetsRequiredMembersAttribute : Attribute;

@@ -2,7 +2,7 @@ using System.Text.Json;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>Rejects a client request. Each protocol translates the reason, and decides what the error closes.</summary>
+/// <summary>Thrown to reject an AMQP client request. Each protocol version translates the reason and decides what to close.</summary>
 public sealed class AmqpException(ReplyCode code, string reason) : Exception(reason)
 {
     public ReplyCode Code => code;

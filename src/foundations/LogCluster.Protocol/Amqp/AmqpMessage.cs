@@ -109,7 +109,9 @@ public readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     /// <inheritdoc cref="BodyPool.Release"/>
     public void Release() => BodyPool.Release(Bytes);
 
-    /// <summary>Returns a message that needs no lease, by copying a pooled one. Use it only where garbage does not matter.</summary>
+    /// <summary>
+    /// Returns a message that requires no lease, copying the bytes if they are pooled. Use it only where garbage does not matter.
+    /// </summary>
     public AmqpMessage Unpooled() => BodyPool.IsPooled(Bytes) ? new(Bytes.ToArray()) : this;
 
     /// <summary>Returns only the head, which can be edited without copying the body. It shares this lease.</summary>
@@ -125,7 +127,10 @@ public readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
-    /// <summary>Like <see cref="WithBody"/>, but avoids the copy by overwriting the bytes before a pooled body if the head fits.</summary>
+    /// <summary>
+    /// Combines this head with a body. Like <see cref="WithBody"/>, but avoids the copy by overwriting the bytes before a pooled body if
+    /// the head fits.
+    /// </summary>
     public AmqpMessage PrependTo(ReadOnlyMemory<byte> body, BodyPool pool)
     {
         if (BodyPool.TryRetainWithPrefix(body, HeadBytes) is not { } bytes)

@@ -110,7 +110,7 @@ public readonly record struct BasicProperties(ReadOnlyMemory<byte> Bytes)
     }
 
     /// <summary>Returns a copy with the given reply-to address.</summary>
-    /// <param name="address">In ASCII.</param>
+    /// <param name="address">The reply-to address, which must be ASCII.</param>
     public BasicProperties WithReplyTo(string address) => With(ReplyToBit, [(byte)address.Length], Encoding.ASCII.GetBytes(address));
 
     /// <summary>Sets the headers, and drops the largest optional headers if the properties would not fit into a frame.</summary>

@@ -10,7 +10,7 @@ namespace LogCluster.Protocol.Amqp;
 /// </summary>
 public ref struct FieldReader(ReadOnlyMemory<byte> bytes)
 {
-    /// <summary>The unread bits of an octet, below a leading one. Consecutive bits share an octet.</summary>
+    /// <summary>The unread bits of the current octet, preceded by a sentinel 1 bit. Consecutive bit fields share an octet.</summary>
     private int _bits;
 
     public int Position { get; private set; }

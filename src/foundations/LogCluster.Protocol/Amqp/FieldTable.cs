@@ -8,7 +8,7 @@ namespace LogCluster.Protocol.Amqp;
 /// <param name="Bytes">The entries, without the size before them.</param>
 public readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
 {
-    /// <summary>Limits the recursion in tables and arrays.</summary>
+    /// <summary>The maximum nesting depth of tables and arrays.</summary>
     private const int DepthMax = 64;
 
     public IEnumerable<Field> Fields => Bytes.IsEmpty ? [] : Field.AllIn(Bytes, haveNames: true);
@@ -36,7 +36,7 @@ public readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
     }
 
     /// <summary>Returns the entry with this name, or null.</summary>
-    /// <param name="name">In ASCII.</param>
+    /// <param name="name">The entry name, which must be ASCII.</param>
     public Field? Find(string name)
     {
         for (var reader = new FieldReader(Bytes); !reader.IsAtEnd; )

@@ -8,7 +8,7 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
 {
     public const byte DefaultPriority = 4;
 
-    /// <summary>Searching this many bytes of properties costs one step.</summary>
+    /// <summary>The number of property bytes that a search can scan per selector evaluation step.</summary>
     private const int ReadCostDivisor = 4;
 
     /// <summary>The number of searches after which the application properties are indexed, so that their cost stops growing.</summary>

@@ -25,17 +25,21 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     public string? UserId => IsAmqp10 ? Sections.UserId : Basic.UserId;
 
-    /// <summary>The TTL in milliseconds as text, which an AMQP 0-9-1 publisher may have filled with anything; null without a TTL.</summary>
+    /// <summary>The TTL in milliseconds as text; null if absent. An AMQP 0-9-1 publisher may have sent a non-numeric value.</summary>
     public string? Expiration =>
         !IsAmqp10 ? Basic.Expiration
         : Sections.TtlMs is { } ms ? $"{ms}"
         : null;
 
-    /// <summary>The absolute expiry time of a dead letter in Unix milliseconds, or null. Only clients still apply it.</summary>
+    /// <summary>
+    /// The absolute expiry time of a dead letter in Unix milliseconds, or null. The broker ignores this time, but clients still enforce it.
+    /// </summary>
     public long? IgnoredExpiryMs =>
         IsAmqp10 && !Sections.Expires && Sections[PropertyField.AbsoluteExpiryTime].Number is > 0 and var ms ? ms : null;
 
-    /// <summary>The array of further routing keys that consumers see. Application properties of AMQP 1.0 never route.</summary>
+    /// <summary>
+    /// The additional routing keys (CC), which consumers can see. AMQP 1.0 application properties are never used for routing.
+    /// </summary>
     public Field? VisibleKeys => IsAmqp10 ? FieldOf(Sections.Annotations[PropertyConversion.CcAnnotation]) : Basic.Headers.Find("CC");
 
     /// <summary>The array of further routing keys that must be removed before delivery.</summary>
@@ -64,7 +68,10 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     public Field? FindHeader(string name) =>
         IsAmqp10 ? FieldOf(Sections.Annotations[name]) ?? FieldOf(Sections.ApplicationProperties[name]) : Basic.Headers.Find(name);
 
-    /// <summary>Returns the TTL of a message that entered its queue at this wall-clock time. An absolute expiry time wins.</summary>
+    /// <summary>
+    /// Returns the TTL in milliseconds of a message enqueued at the given wall-clock time. An absolute expiry time overrides a relative
+    /// TTL.
+    /// </summary>
     public long? TtlMsFrom(long startMs) =>
         !IsAmqp10 ? Basic.TtlMs
         : Sections.ExpiryMs is { } expiryMs ? Math.Max(0, expiryMs - Math.Max(0, startMs))
@@ -98,7 +105,7 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
         return new((mustFit ? Basic.WithFittingHeaders(kept, added) : Basic.WithHeaders(FieldTable.Of([.. kept, .. added]))).Bytes);
     }
 
-    /// <summary>Merges a map of AMQP 1.0 annotations.</summary>
+    /// <summary>Returns a copy of the properties with the given AMQP 1.0 annotations merged in.</summary>
     public MessageProperties WithAnnotations(TypedValue added) =>
         IsAmqp10
             ? new(Sections.WithAnnotations(added).Bytes)

@@ -99,7 +99,7 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
         return (WithFlags(bytes), isContent ? first.Data : payload[bodyAt..^section.Encoded.Length]);
     }
 
-    /// <summary>Creates stored sections from those that a callback writes.</summary>
+    /// <summary>Builds the stored form of the sections that a callback writes.</summary>
     public static MessageSections Of(Action<ValueWriter> write) => WithFlags(ValueWriter.Encode(writer => write(writer.Raw([0, Marker]))));
 
     /// <summary>Writes one map with the entries of two annotation maps. An added entry replaces an existing entry with its key.</summary>

@@ -18,7 +18,7 @@ public readonly struct TypedValue
     internal TypedValue(ReadOnlyMemory<byte> encoded, int dataAt, FormatCode code, Descriptor descriptor) =>
         (Encoded, _dataAt, Code, Descriptor) = (encoded, dataAt, code, descriptor);
 
-    /// <summary>The complete encoding. An array element lacks its constructor.</summary>
+    /// <summary>The value's complete encoded bytes. For an array element, they exclude the constructor.</summary>
     public ReadOnlyMemory<byte> Encoded { get; }
 
     public FormatCode Code { get; }

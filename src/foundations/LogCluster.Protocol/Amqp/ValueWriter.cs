@@ -108,7 +108,7 @@ public sealed class ValueWriter(WireWriter buffer)
     /// <summary>Copies an encoded value, which must not be an array element.</summary>
     public ValueWriter Value(TypedValue value) => value.Encoded.Span is [var code, .. var rest] ? Fixed((FormatCode)code, rest) : Null();
 
-    /// <summary>Appends bytes that do not count as an item.</summary>
+    /// <summary>Appends raw bytes without increasing the item count of the enclosing list or map.</summary>
     public ValueWriter Raw(ReadOnlySpan<byte> bytes)
     {
         buffer.WriteRaw(bytes);

@@ -3,12 +3,14 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol.GroupRecords;
 
 /// <summary>
-/// The encoding of records in <c>__consumer_offsets</c>: a key follows its type, a value follows its version, both int16. The type in the
-/// key determines the type of the value.
+/// Encodes and decodes <c>__consumer_offsets</c> records. Each key starts with an int16 type, and each value with an int16 version. The
+/// type in the key determines the type of the value.
 /// </summary>
 public static class GroupRecordFrame
 {
-    /// <summary>Keys only have one version: with another layout, compaction would treat them as other keys.</summary>
+    /// <summary>
+    /// The only key version. The key layout cannot change, because compaction would treat re-encoded keys as different keys.
+    /// </summary>
     private const short KeyVersion = 0;
 
     public static void WriteKey(WireWriter writer, IGroupRecordKey key)

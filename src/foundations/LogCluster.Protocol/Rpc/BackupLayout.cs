@@ -88,7 +88,7 @@ internal static class BackupLayout
         new(request => new() { Topics = request.Topics }, packed => new() { Topics = packed.Topics });
 }
 
-/// <summary>The conversions of one request type.</summary>
+/// <summary>Converts one backup request type to and from the shared wire layout.</summary>
 internal sealed class BackupLayout<TRequest>(Func<TRequest, PackedBackupRequest> pack, Func<PackedBackupRequest, TRequest> unpack)
     where TRequest : class
 {

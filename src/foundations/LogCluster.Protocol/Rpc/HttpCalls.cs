@@ -4,7 +4,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Protocol.Rpc;
 
-/// <summary>Converts between the two REST APIs and the internal calls that carry them. A node without the API yields status 0.</summary>
+/// <summary>
+/// Converts schema registry and management API requests to and from internal RPC calls. A node without the API yields status 0.
+/// </summary>
 public static class HttpCalls
 {
     public static HttpCall Of(RegistryCall call, string onBehalfOf = "") =>

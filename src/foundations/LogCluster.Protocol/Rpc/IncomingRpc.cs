@@ -14,7 +14,7 @@ public sealed class IncomingRpc
 
     public RpcId Id { get; }
 
-    /// <summary>The sender has applied the cluster metadata below this offset; 0 if unknown.</summary>
+    /// <summary>The offset below which the sender has applied the cluster metadata; 0 if unknown.</summary>
     public long MetadataOffset => _envelope?.MetadataOffset ?? 0;
 
     /// <summary>Returns the call that a request carries, without decoding its body; null for an ordinary Kafka request.</summary>
@@ -27,7 +27,7 @@ public sealed class IncomingRpc
             : null;
     }
 
-    /// <summary>Decodes a copy of the request, which is valid only without an error.</summary>
+    /// <summary>Decodes a copy of the call's request. Ignore the returned request if the result contains an error.</summary>
     /// <param name="entriesMax">The limit of array elements and tagged fields, including those of nested metadata records.</param>
     public (IMessage Request, int EntryCount, WireError Error) ReadRequest(RpcCall call, int entriesMax)
     {

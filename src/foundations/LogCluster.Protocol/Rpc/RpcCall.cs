@@ -36,7 +36,7 @@ public sealed class RpcCall<TRequest, TResponse>(
     where TRequest : class, IMessage<TRequest>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>The wire layout of the request; null if it is that of its own schema.</summary>
+    /// <summary>The request's custom wire layout; null if the request is encoded by its own schema.</summary>
     internal BackupLayout<TRequest>? Layout { get; init; }
 
     /// <summary>Returns the Kafka request that carries this call in an envelope.</summary>
@@ -54,7 +54,10 @@ public sealed class RpcCall<TRequest, TResponse>(
             ),
         };
 
-    /// <summary>Copies the result out of a Kafka response. Errors, besides the handler's: <see cref="RpcClient.Unsupported"/>.</summary>
+    /// <summary>
+    /// Decodes a copy of the call's result from a Kafka response. The error, if any, is the handler's or
+    /// <see cref="RpcClient.Unsupported"/>.
+    /// </summary>
     public RpcResult<TResponse> ReadResponse(DescribeClusterResponse carrier) =>
         VersionPrefix.Decode<RpcReply>(carrier.Rpc.ToArray()) switch
         {

@@ -26,7 +26,10 @@ public static class RpcCalls
     /// <summary>The size limit of bulk requests. Fits a list of all partitions of a very large cluster.</summary>
     private const int BulkBytes = 100 << 20;
 
-    /// <summary>Only <c>socket.request.max.bytes</c> applies, because the operator configures the maximum message size.</summary>
+    /// <summary>
+    /// The size limit for calls that only <c>socket.request.max.bytes</c> restricts, because the operator configures the maximum message
+    /// size.
+    /// </summary>
     private const int SocketLimitBytes = int.MaxValue;
 
     // Diagnostics, for tools.

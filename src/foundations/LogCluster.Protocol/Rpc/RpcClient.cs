@@ -6,7 +6,7 @@ namespace LogCluster.Protocol.Rpc;
 /// <param name="metadataOffset">The sender has applied the cluster metadata below this offset.</param>
 public abstract class RpcClient(long metadataOffset = 0)
 {
-    /// <summary>The error from a node that ignores the call.</summary>
+    /// <summary>The error returned when the target node does not support the call.</summary>
     public static Fault Unsupported { get; } =
         new(ErrorCode.UnsupportedVersion, "the node runs Apache Kafka or an older version of LogCluster");
 

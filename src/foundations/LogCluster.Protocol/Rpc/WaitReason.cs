@@ -10,7 +10,7 @@ public sealed record WaitReason(WaitCode Code, string Text, string Topic = "")
     public static IEnumerable<WaitReason> AllOf(ExchangeReport report) =>
         report.WaitCauses.Zip(report.WaitReasons, (cause, text) => new WaitReason(cause.Code, text, cause.Topic));
 
-    /// <summary>Reads why the dead letters of a share partition wait; null if they do not.</summary>
+    /// <summary>Reads why a share partition's dead letters are blocked; null if they are not blocked.</summary>
     public static WaitReason? Of(QueueNotes? notes) =>
         notes is null or { WaitReason: "" } ? null : new(notes.WaitCode, notes.WaitReason, notes.WaitTopic);
 

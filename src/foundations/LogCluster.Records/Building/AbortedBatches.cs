@@ -1,8 +1,8 @@
 namespace LogCluster.Records;
 
 /// <summary>
-/// Finds the batches of one partition that belong to aborted transactions (KIP-98): those of a producer between the first offset in the
-/// response and the abort marker. The caller passes the batches in order.
+/// Identifies a partition's batches that belong to aborted transactions (KIP-98). Each transaction spans from its first offset, as reported
+/// in the fetch response, to its producer's abort marker. The caller passes the batches in order.
 /// </summary>
 public sealed class AbortedBatches(IEnumerable<(long ProducerId, long FirstOffset)>? reported)
 {

@@ -45,10 +45,12 @@ public enum ControlRecordType : short
     KRaftVersion = 5,
     KRaftVoters = 6,
 
-    /// <summary>LogCluster's own: a part of the state of an exchange. Consumers skip control records that they do not know.</summary>
+    /// <summary>
+    /// A fragment of an exchange's stored state; specific to LogCluster. Consumers skip control records that they do not know.
+    /// </summary>
     StoreFragment = 10_000,
 
-    /// <summary>The last fragment of a root of that state.</summary>
+    /// <summary>The last fragment of a root entry in an exchange's stored state.</summary>
     StoreRoot = 10_001,
 }
 
@@ -80,7 +82,7 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
         return true;
     }
 
-    /// <summary>Turns the builder's batch into the marker: a transactional batch of the producer with one control record.</summary>
+    /// <summary>Writes this marker to the builder, as a transactional batch with one control record for the given producer.</summary>
     public void AppendTo(RecordBatchBuilder builder, long producerId, short producerEpoch, long timestampMs)
     {
         ArgumentNullException.ThrowIfNull(builder);

@@ -27,7 +27,7 @@ public sealed class RecordBatchBuilder : IDisposable
 
     public CompressionCodec Codec { get; set; }
 
-    /// <summary>See <see cref="CompressionLevels"/>; null is the codec's default.</summary>
+    /// <summary>The compression level (see <see cref="CompressionLevels"/>); null selects the codec's default.</summary>
     public int? CompressionLevel { get; set; }
 
     public long ProducerId { get; set; } = -1;
@@ -55,7 +55,7 @@ public sealed class RecordBatchBuilder : IDisposable
     /// <summary>Overrides the last offset: a compacted batch keeps its offset range.</summary>
     public long? LastOffset { get; set; }
 
-    /// <summary>The values of <see cref="AppendDeferred"/>; null if there are none.</summary>
+    /// <summary>The record values that <see cref="AppendDeferred"/> has not copied into the batch; null if there are none.</summary>
     public DeferredValues? Deferred { get; private set; }
 
     public int RecordCount { get; private set; }

@@ -4,8 +4,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Records;
 
 /// <summary>
-/// Consecutive records of one batch, decompressed and indexed. An excerpt of them looks like the batch after a compaction: it has the same
-/// header, and lacks the other records. Immutable.
+/// A decompressed, indexed range of records from one batch. Excerpts written from it resemble a compacted batch: they retain the header and
+/// omit the unselected records. Immutable.
 /// </summary>
 public sealed class UnpackedBatch
 {
@@ -65,7 +65,9 @@ public sealed class UnpackedBatch
     /// <summary>Returns whether the unpacked range includes both offsets.</summary>
     public bool Covers(long firstOffset, long lastOffset) => firstOffset >= _fromOffset && lastOffset < _belowOffset;
 
-    /// <summary>Writes a batch with the records at these ascending offsets. If one is missing, it writes nothing.</summary>
+    /// <summary>
+    /// Writes a batch containing the records at the given ascending offsets. Returns false and writes nothing if any record is missing.
+    /// </summary>
     public bool TryWriteExcerpt(List<long> offsets, IBufferWriter<byte> target)
     {
         var indexes = offsets.ConvertAll(_offsets.BinarySearch);

@@ -1,6 +1,8 @@
 namespace LogCluster.Records.Compression;
 
-/// <summary>The codecs that exist, and whether their native libraries do. Published binaries contain the libraries.</summary>
+/// <summary>
+/// Reports which compression codecs are valid and whether native libraries are available. Published binaries contain the libraries.
+/// </summary>
 public static class CodecSupport
 {
     /// <summary>The largest assigned codec id plus one.</summary>
@@ -37,13 +39,15 @@ public static class CompressionLevels
     public const int GzipMin = 1;
     public const int GzipMax = 9;
 
-    /// <summary>zlib's value for its default level, also allowed.</summary>
+    /// <summary>The gzip level that selects zlib's default compression. It is accepted in addition to the regular levels.</summary>
     public const int GzipDefault = -1;
 
     public const int Lz4Min = 1;
     public const int Lz4Max = 17;
 
-    /// <summary>Kafka's default. It selects the fast compressor; every other level selects the high-compression one.</summary>
+    /// <summary>
+    /// Kafka's default LZ4 level, which selects the fast compressor. All other levels select the high-compression compressor.
+    /// </summary>
     public const int Lz4Default = 9;
 
     public const int ZstdMin = -131072;

@@ -18,7 +18,7 @@ public abstract class Compressor : IDisposable
     /// <summary>Writes the remaining output and the end of the stream.</summary>
     public abstract void End(ByteBuffer output);
 
-    /// <summary>A context for a codec that <see cref="CodecSupport"/> allows. The caller returns it.</summary>
+    /// <summary>Rents a compressor for a codec that <see cref="CodecSupport"/> accepts. The caller must return it to the pool.</summary>
     public static Compressor Rent(CompressionCodec codec)
     {
         var idle = Idle ??= new Compressor?[CodecSupport.CodecCount];

@@ -15,8 +15,8 @@ public abstract class Decompressor : IDisposable
     public abstract CompressionCodec Codec { get; }
 
     /// <summary>
-    /// True if every client can read this stream. False once the stream has shown a form that only some clients read: several streams in a
-    /// row, or bytes after the end. Kafka accepts these, and librdkafka's consumers stop at them.
+    /// Whether every client can read this stream. It becomes false for concatenated streams or trailing bytes, which Kafka accepts but
+    /// which stall librdkafka consumers.
     /// </summary>
     public bool IsPortable { get; protected set; }
 
@@ -30,8 +30,8 @@ public abstract class Decompressor : IDisposable
     protected abstract void Reset();
 
     /// <summary>
-    /// Decompresses from <paramref name="source"/>, the whole rest of the stream, until the destination is full or the stream ends. The
-    /// next call gets the source without the <paramref name="consumed"/> bytes. Never throws because of the data.
+    /// Decompresses until the destination is full or the stream ends. <paramref name="source"/> must contain all remaining input; omit the
+    /// <paramref name="consumed"/> bytes in the next call. Invalid data never causes an exception.
     /// </summary>
     public DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
@@ -45,7 +45,9 @@ public abstract class Decompressor : IDisposable
     /// <inheritdoc cref="Read"/>
     protected abstract DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written);
 
-    /// <summary>A reset context for a codec that <see cref="CodecSupport"/> allows. The caller returns it.</summary>
+    /// <summary>
+    /// Rents a reset decompressor for a codec that <see cref="CodecSupport"/> accepts. The caller must return it to the pool.
+    /// </summary>
     public static Decompressor Rent(CompressionCodec codec)
     {
         var idle = Idle ??= new Decompressor?[CodecSupport.CodecCount];
@@ -98,6 +100,6 @@ public enum DecompressStatus
     /// <summary>The source is not a stream of this codec, or is damaged.</summary>
     Damaged = 3,
 
-    /// <summary>The stream has a part that must be decoded in one piece and is larger than the codec allows itself.</summary>
+    /// <summary>The stream contains a block that must be decoded whole and exceeds the decompressor's size limit.</summary>
     TooLarge = 4,
 }

@@ -1,8 +1,8 @@
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// Gzip by zlib, which also checks the CRC-32 and length of each member. Like Java's reader it continues with a further member, and ignores
-/// any other data after the end.
+/// Decompresses gzip with zlib, which also verifies each member's CRC-32 and length. Like Java's reader it continues with a further member,
+/// and ignores any other data after the end.
 /// </summary>
 internal sealed unsafe class GzipDecompressor : Decompressor
 {

@@ -1,6 +1,6 @@
 namespace LogCluster.Records.Compression;
 
-/// <summary>LZ4 frames by liblz4, in the form that Kafka writes: independent blocks of 64 KiB without a content checksum.</summary>
+/// <summary>Compresses LZ4 frames with liblz4, in Kafka's format: independent 64 KiB blocks without a content checksum.</summary>
 internal sealed unsafe class Lz4Compressor : Compressor
 {
     private const int BlockSize64KiB = 4;

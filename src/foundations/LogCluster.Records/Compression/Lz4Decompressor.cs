@@ -3,14 +3,14 @@ using System.Buffers.Binary;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// LZ4 frames by liblz4. Accepts only what Kafka clients can read, as other frames must not get into a log: one frame of version 1 with
-/// independent blocks and no dictionary. Like Kafka it ignores bytes after the frame.
+/// Decompresses LZ4 frames with liblz4. To keep logs readable by Kafka clients, it accepts only one version 1 frame with independent blocks
+/// and no dictionary. Like Kafka, it ignores trailing bytes.
 /// </summary>
 internal sealed unsafe class Lz4Decompressor : Decompressor
 {
     private const uint FrameMagic = 0x184D2204;
 
-    /// <summary>Magic, flags, block descriptor, header checksum.</summary>
+    /// <summary>The minimum frame header size: magic number, flags, block descriptor and header checksum.</summary>
     private const int FrameHeaderBytesMin = 7;
 
     private const int VersionAndIndependenceMask = 0xe0;
@@ -57,7 +57,9 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
         }
     }
 
-    /// <summary>Returns <see cref="DecompressStatus.Ended"/> for a header that every client reads.</summary>
+    /// <summary>
+    /// Validates an LZ4 frame header. Returns <see cref="DecompressStatus.Ended"/> if every client can read it, or else an error status.
+    /// </summary>
     internal static DecompressStatus CheckHeader(ReadOnlySpan<byte> source)
     {
         if (source.Length < FrameHeaderBytesMin)

@@ -78,7 +78,7 @@ internal struct Lz4Preferences
     public uint DictionaryId;
     public int BlockChecksumFlag;
 
-    /// <summary>Up to 2 for the fast compressor, 3 to 12 for the high-compression one.</summary>
+    /// <summary>The compression level: up to 2 selects the fast compressor, and 3 to 12 select high compression.</summary>
     public int CompressionLevel;
 
     public uint AutoFlush;

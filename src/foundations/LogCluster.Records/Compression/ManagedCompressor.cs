@@ -4,7 +4,10 @@ using K4os.Compression.LZ4.Streams;
 
 namespace LogCluster.Records.Compression;
 
-/// <summary>Gzip by .NET or lz4 by K4os, where the native library is missing. Slower, and it keeps its output until the end.</summary>
+/// <summary>
+/// The fallback compressor for gzip (.NET) and LZ4 (K4os) when the native library is missing. It is slower, and buffers all output until
+/// the stream ends.
+/// </summary>
 internal sealed class ManagedCompressor(CompressionCodec codec) : Compressor
 {
     private MemoryStream? _output;

@@ -3,7 +3,9 @@ using K4os.Compression.LZ4.Streams;
 
 namespace LogCluster.Records.Compression;
 
-/// <summary>Gzip by .NET or lz4 by K4os, where the native library is missing. Slower, and it copies its source.</summary>
+/// <summary>
+/// The fallback decompressor for gzip (.NET) and LZ4 (K4os) when the native library is missing. It is slower, and copies its input.
+/// </summary>
 internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
 {
     private Stream? _decoder;

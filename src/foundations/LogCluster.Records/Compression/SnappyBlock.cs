@@ -20,8 +20,7 @@ internal static class SnappyBlock
     private const int ShortCopy = 1;
 
     /// <summary>
-    /// The largest length that the tag of a literal holds itself. Above this, the tag of a literal has the number of bytes in which its
-    /// length follows.
+    /// The largest length value stored directly in a literal's tag. Larger values specify how many length bytes follow the tag.
     /// </summary>
     private const int ShortLiteralMax = 59;
 
@@ -61,8 +60,8 @@ internal static class SnappyBlock
     }
 
     /// <summary>
-    /// True if the elements end with the block, give exactly this many bytes, and copy only from earlier output. The library is content
-    /// once it has enough output; the decoders of the clients are not.
+    /// Returns whether a block's elements consume all input, produce exactly this length, and reference only earlier output. The library
+    /// stops once it has enough output, but client decoders are stricter.
     /// </summary>
     private static bool HasExactElements(ReadOnlySpan<byte> block, int lengthBytes)
     {
@@ -119,8 +118,8 @@ internal static class SnappyFraming
     private static ReadOnlySpan<byte> Magic => [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P', (byte)'Y', 0];
 
     /// <summary>
-    /// True if the bytes begin with the header of a stream. No block length has these bytes, so another header can be recognised in place
-    /// of a length.
+    /// Returns whether the bytes start with a stream header. No valid block length matches the header, so concatenated streams can be
+    /// detected.
     /// </summary>
     public static bool StartsWithHeader(ReadOnlySpan<byte> source) => source.Length >= HeaderSizeBytes && source.StartsWith(Magic);
 

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 
 namespace LogCluster.Records.Compression;
 
-/// <summary>Snappy blocks in the framing of snappy-java, which every Kafka client reads.</summary>
+/// <summary>Compresses Snappy blocks with snappy-java framing, which every Kafka client can read.</summary>
 internal sealed class SnappyCompressor : Compressor
 {
     private readonly byte[] _block = new byte[SnappyFraming.BlockBytesMax];

@@ -4,8 +4,8 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// Snappy in the framing of snappy-java, or one raw block. A block is decoded as a whole, so its size has a limit: 22 times its compressed
-/// size by the format, and <see cref="BlockBytesMax"/> in any case.
+/// Decompresses Snappy data with snappy-java framing, or one raw block. Blocks are decoded whole, so their size is limited to
+/// <see cref="BlockBytesMax"/>. The format itself limits expansion to 22 times the compressed size.
 /// </summary>
 internal sealed class SnappyDecompressor : Decompressor
 {

@@ -3,8 +3,8 @@ using ZstdSharp.Unsafe;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// Zstd by ZstdSharp, a port of libzstd 1.5.7. Older versions of libzstd accept damaged frames that today's clients refuse. Like Kafka it
-/// accepts several frames, and treats no frame as an empty stream.
+/// Decompresses zstd with ZstdSharp, a port of libzstd 1.5.7. Older versions of libzstd accept damaged frames that today's clients refuse.
+/// Like Kafka it accepts several frames, and treats input without frames as an empty stream.
 /// </summary>
 internal sealed unsafe class ZstdDecompressor : Decompressor
 {

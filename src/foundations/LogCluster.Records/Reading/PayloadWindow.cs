@@ -4,8 +4,8 @@ using LogCluster.Records.Compression;
 namespace LogCluster.Records;
 
 /// <summary>
-/// A sliding window over the records of a batch, which it decompresses on the way: no more than the window of a compressed batch is ever in
-/// memory. Without compression the window is the payload itself.
+/// A sliding window that decompresses a batch's records incrementally, so only the window occupies memory. Without compression the window
+/// is the payload itself.
 /// </summary>
 internal ref struct PayloadWindow
 {
@@ -46,7 +46,7 @@ internal ref struct PayloadWindow
         }
     }
 
-    /// <summary>Why the stream stopped. Earlier bytes can still be read.</summary>
+    /// <summary>The error that stopped decompression, if any. Bytes before the error remain readable.</summary>
     public RecordFault Fault { get; private set; }
 
     /// <summary>Decompressed bytes so far.</summary>
@@ -57,7 +57,7 @@ internal ref struct PayloadWindow
 
     public readonly ReadOnlySpan<byte> Available => _bytes[_position..];
 
-    /// <summary>The limit of <see cref="TryFill"/>.</summary>
+    /// <summary>The window size in bytes, which is the most that <see cref="TryFill"/> can make available.</summary>
     public readonly int Capacity => _rented?.Length ?? _bytes.Length;
 
     public void Consume(int count) => _position += count;

@@ -1,8 +1,8 @@
 namespace LogCluster.Records;
 
 /// <summary>
-/// Reads the records of one batch and decompresses them on the way. After <c>while (reader.MoveNext())</c>, check <see cref="Fault"/>: only
-/// it tells whether the batch was read to its end. Lives on the stack; the caller disposes it.
+/// Reads the records of one batch, decompressing incrementally. After <c>while (reader.MoveNext())</c>, check <see cref="Fault"/> to
+/// confirm that the whole batch was read. The caller disposes the reader.
 /// </summary>
 public ref struct RecordReader
 {
@@ -17,7 +17,7 @@ public ref struct RecordReader
     private int _read;
 
     /// <summary>Creates a reader positioned before the first record of a batch.</summary>
-    /// <param name="decompressedBytesMax">The validator's limit, for batches that were not validated.</param>
+    /// <param name="decompressedBytesMax">The decompressed size limit. Pass the validator's limit for unvalidated batches.</param>
     public RecordReader(scoped in RecordBatchView batch, long decompressedBytesMax = long.MaxValue)
     {
         _header = batch.Header;
@@ -76,7 +76,7 @@ public ref struct RecordReader
 /// <summary>Reads the length before each record.</summary>
 internal static class RecordLength
 {
-    /// <summary>Consumes the length. Bytes that precede the damage in a stream are still used.</summary>
+    /// <summary>Reads the next record's length prefix. In a corrupt stream, bytes before the corruption are still read.</summary>
     public static RecordFault TryRead(ref PayloadWindow window, out int lengthBytes)
     {
         window.TryFill(Varint.Int32SizeBytesMax);

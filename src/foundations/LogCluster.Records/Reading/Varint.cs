@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Records;
 
 /// <summary>
-/// The zig-zag varints of records. Like Kafka's reader it accepts more bytes than necessary, and ignores excess bits in the last possible
-/// byte (the fifth of a varint, the tenth of a varlong).
+/// Reads and writes the zigzag varints in records. Like Kafka, it accepts overlong encodings. It also ignores excess bits in the fifth byte
+/// of a varint and the tenth byte of a varlong.
 /// </summary>
 internal static class Varint
 {
@@ -13,7 +13,7 @@ internal static class Varint
     public const int Int64SizeBytesMax = 10;
 
     /// <summary>
-    /// Reads a varint, and moves the position behind it. False when the varint is incomplete or too long; the position is then undefined.
+    /// Reads a varint and advances the position past it. False when the varint is incomplete or too long; the position is then undefined.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static bool TryRead(ReadOnlySpan<byte> data, ref int position, out int value)

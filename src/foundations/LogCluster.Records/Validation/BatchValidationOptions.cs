@@ -7,7 +7,7 @@ public sealed record BatchValidationOptions
 {
     public static readonly BatchValidationOptions Default = new();
 
-    /// <summary>Any batch may decompress to this size, even if <see cref="MessageBytesMax"/> is small.</summary>
+    /// <summary>The minimum decompressed size limit, which applies even if <see cref="MessageBytesMax"/> is small.</summary>
     public const long DecompressedBytesFloor = 128L * 1024 * 1024;
 
     /// <summary>
@@ -38,10 +38,10 @@ public sealed record BatchValidationOptions
     /// <summary><c>message.timestamp.after.max.ms</c>: how far a timestamp may lie in the future (KIP-937).</summary>
     public long TimestampAfterMaxMs { get; init; } = 3_600_000;
 
-    /// <summary><c>max.decompressed.message.bytes</c>: the size of one record of a compressed batch.</summary>
+    /// <summary><c>max.decompressed.message.bytes</c>: the maximum decompressed size of one record in a compressed batch.</summary>
     public int DecompressedRecordBytesMax { get; init; } = int.MaxValue;
 
-    /// <summary><c>max.message.bytes</c>: the size of a whole batch, as sent and as stored.</summary>
+    /// <summary><c>max.message.bytes</c>: the maximum batch size, both as sent and as stored.</summary>
     public int MessageBytesMax { get; init; } = 1024 * 1024 + RecordBatchLayout.LogOverheadBytes;
 
     /// <summary>Whether <c>cleanup.policy</c> contains <c>compact</c>, which needs a key in each record.</summary>
@@ -53,11 +53,11 @@ public sealed record BatchValidationOptions
     /// <summary>Whether the values of an uncompressed batch are read, to compare or compress them.</summary>
     public bool ReadsValues => ComparesStarts || Codec is not (null or CompressionCodec.None);
 
-    /// <summary>Lets tests set a lower floor, which is reached faster.</summary>
+    /// <summary>The minimum decompressed size limit in effect. Tests lower it to reach the limit faster.</summary>
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;
 
     /// <summary>
-    /// Limits the time, and for some codecs the memory, that one compressed batch can cost. Kafka has no such limit. Producers stay far
+    /// The maximum decompressed batch size, which bounds CPU time and, for some codecs, memory. Kafka has no such limit. Producers stay far
     /// below it; a decompression bomb does not.
     /// </summary>
     public long DecompressedBytesMax => Math.Max(DecompressedBytesFloorOverride, (long)DecompressedRatioMax * MessageBytesMax);

@@ -9,7 +9,7 @@ namespace LogCluster.Records;
 /// </summary>
 public static class RecordBatchValidator
 {
-    /// <summary>Limits the response to a batch with many invalid records; the client fails the whole batch anyway.</summary>
+    /// <summary>The maximum number of record errors reported per batch. The client fails the whole batch anyway.</summary>
     public const int RecordErrorsMax = 100;
 
     /// <summary>The first Produce version with zstd (KIP-110).</summary>

@@ -149,7 +149,7 @@ internal ref struct RecordWalker
     public void Dispose() => _window.Dispose();
 }
 
-/// <summary>The result of a walk over all records of a batch: facts for the log, or errors.</summary>
+/// <summary>The result of validating all records of a batch: summary values for the log, or the errors found.</summary>
 internal struct RecordWalk
 {
     public RecordFault Fault;

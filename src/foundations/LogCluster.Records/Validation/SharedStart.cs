@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Records;
 
 /// <summary>
-/// Counts the keys, or the values, of a batch that begin with the same five bytes as the first: the id of a schema. If all do, a topic that
-/// demands schemas checks one record, and need not unpack the batch a second time.
+/// Counts the keys or values in a batch whose five-byte schema id prefix matches the first record's. If all match, schema validation checks
+/// only one record and avoids decompressing the batch again.
 /// </summary>
 internal struct SharedStart
 {

@@ -69,7 +69,7 @@ public readonly struct ValidatedBatch : IDisposable
     /// <summary>The size of the records after decompression.</summary>
     public long DecompressedBytes { get; }
 
-    /// <summary>True only if all keys, or all values, would name the same schema as those of the first record.</summary>
+    /// <summary>Whether all keys, and whether all values, are known to have the same schema id prefix as the first record.</summary>
     public (bool Keys, bool Values) StartsAlike { get; }
 
     internal static ValidatedBatch Rejected(ErrorCode error, string message, IReadOnlyList<RecordError>? recordErrors = null) =>

@@ -2,10 +2,10 @@ using System.Globalization;
 
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>Recognises records that wait on purpose: by the group's setting, by a backoff, or by the name of a retry topic.</summary>
+/// <summary>Detects intentional consumption delays from a group setting, a backoff, or the name of a retry topic.</summary>
 internal static class ExpectedDelay
 {
-    /// <summary>The delay that is assumed for a name such as <c>orders-retry-2</c>, which does not tell it.</summary>
+    /// <summary>The delay assumed for a retry topic whose name contains no duration, such as <c>orders-retry-2</c>.</summary>
     private const long UnnamedDelayMs = 3_600_000;
 
     public static bool Covers(GroupSample group, PartitionSample partition, long windowMs)
@@ -17,8 +17,8 @@ internal static class ExpectedDelay
     }
 
     /// <summary>
-    /// Returns the delay that the name of a topic tells, as in <c>orders-retry-60000</c> (Spring), <c>orders.retry.5m</c> or
-    /// <c>delay_30s</c>; 0 for other topics.
+    /// Parses the delay in milliseconds from a topic name such as <c>orders-retry-60000</c> (Spring), <c>orders.retry.5m</c> or
+    /// <c>delay_30s</c>. Returns 0 for other topics.
     /// </summary>
     private static long OfTopic(string topic)
     {

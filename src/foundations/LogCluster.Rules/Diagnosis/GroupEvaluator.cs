@@ -11,7 +11,7 @@ public static class GroupEvaluator
     /// <summary>The multiple of the other partitions' mean traffic at which a partition counts as hot.</summary>
     private const int SkewMin = 3;
 
-    /// <summary>The part of the retention after which unread records are in danger.</summary>
+    /// <summary>The fraction of the retention limit beyond which unread records count as about to expire.</summary>
     private const double RetentionUsedMax = 0.9;
 
     /// <summary>The number of windows after the last record during which lag still counts as growing.</summary>
@@ -74,7 +74,10 @@ public static class GroupEvaluator
     private static bool HasNewMember(GroupSample group, GroupMemory memory) =>
         memory.Joins is [.., var last] && group.AtMs - last.AtMs < memory.WindowMs;
 
-    /// <summary>Returns the joins of a client that is still rejoining regularly, far more often than its member count explains.</summary>
+    /// <summary>
+    /// Detects a client in a rejoin loop, and returns its joins. Such a client keeps rejoining far more often than its member count
+    /// explains.
+    /// </summary>
     private static List<ClientJoin> FindLoop(GroupSample sample, GroupMemory memory) =>
         (
             from joins in memory.Joins.GroupBy(one => one.Client, (_, same) => same.ToList(), StringComparer.Ordinal)

@@ -4,8 +4,8 @@ using LogCluster.Core;
 
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>The part of a group's past that a status needs. Its size does not grow with time. Immutable.</summary>
-/// <param name="WindowMs">A group may stand still or stay behind for this long before that means anything.</param>
+/// <summary>The bounded history of a consumer group, used to evaluate its status. Immutable.</summary>
+/// <param name="WindowMs">How long a group may stall or lag before its status reflects that.</param>
 public sealed record GroupMemory(long WindowMs)
 {
     public const int SamplesPerWindow = 8;
@@ -80,13 +80,13 @@ public sealed record GroupMemory(long WindowMs)
     }
 }
 
-/// <summary>A client has joined its group, or made it rebalance.</summary>
+/// <summary>Records that a client joined its group or triggered a rebalance.</summary>
 public sealed record ClientJoin(long AtMs, string Client);
 
-/// <summary>Offsets that were deleted before the group had read them, and when that was last seen.</summary>
+/// <summary>The number of offsets deleted before the group read them, and the time of the latest observed loss.</summary>
 public sealed record RecordLoss(long Count, long AtMs);
 
-/// <summary>How a group has moved through one partition. Immutable.</summary>
+/// <summary>The history of a group's progress in one partition. Immutable.</summary>
 /// <param name="Marks">
 /// The recent samples whose end offset the group has not reached, oldest first. Only the first sample after a commit counts, so rare
 /// commits do not distort the rates.
@@ -94,7 +94,7 @@ public sealed record RecordLoss(long Count, long AtMs);
 /// <param name="KeptUp">The group had reached the end offset of the sample before the first mark.</param>
 public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
 {
-    /// <summary>The track of a partition before its first sample, and while the group waits on purpose.</summary>
+    /// <summary>The empty history, used before a partition's first sample and during intentional delays.</summary>
     public static LagTrack Untracked { get; } = new([], KeptUp: false);
 
     public static LagTrack CaughtUp { get; } = new([], KeptUp: true);
@@ -109,7 +109,9 @@ public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
 
     public RecordLoss? Loss { get; init; }
 
-    /// <summary>When the group last moved through a backlog here. To keep up with new records does not count.</summary>
+    /// <summary>
+    /// The last time the group consumed from a backlog in this partition. Merely keeping up with new records does not count.
+    /// </summary>
     public long? WorkedOffAtMs { get; init; }
 
     internal bool IsWorkedOff(long position, long atMs, long windowMs) =>
@@ -143,6 +145,6 @@ public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
 }
 
 /// <summary>One sample of a <see cref="LagTrack"/>.</summary>
-/// <param name="TopicEndOffset">The sum over all partitions of the topic.</param>
+/// <param name="TopicEndOffset">The sum of the end offsets of all the topic's partitions.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct LagMark(long AtMs, long Position, long EndOffset, long TopicEndOffset);

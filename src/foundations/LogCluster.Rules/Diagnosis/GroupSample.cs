@@ -14,7 +14,9 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
 
     public bool IsRebalancing { get; init; }
 
-    /// <summary>True while an operator pauses the group. False while a member that hangs keeps its partitions.</summary>
+    /// <summary>
+    /// Whether the group is paused and the pause has taken effect. False while an unresponsive member still owns partitions.
+    /// </summary>
     public bool IsHeld { get; init; }
     public long ExpectedDelayMs { get; init; }
 
@@ -24,13 +26,13 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
 }
 
 /// <summary>A member and the partitions that it reads.</summary>
-/// <param name="Client">From <see cref="ClientOf"/>. Unlike the id, it survives a restart.</param>
+/// <param name="Client">The client identity from <see cref="ClientOf"/>, which survives a restart, unlike the member id.</param>
 public sealed record MemberSample(string Id, string Client, IReadOnlyList<TopicPartition> Partitions)
 {
     public static string ClientOf(string clientId, string host) => $"{Excerpt.Of(clientId)} at {host.TrimStart('/')}";
 }
 
-/// <summary>The position of a group in one partition, and the log around it. Immutable.</summary>
+/// <summary>A snapshot of a group's position and the log offsets in one partition. Immutable.</summary>
 public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long LastStableOffset)
 {
     /// <summary>
@@ -38,7 +40,7 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
     /// </summary>
     public bool HasReadable { get; private init; } = Lag.Records > 0;
 
-    /// <summary>The records of a share group that wait for their retry; null for other groups.</summary>
+    /// <summary>The number of share group records awaiting a retry; null for other group types.</summary>
     public long? WaitingCount { get; init; }
 
     public Retention Retention { get; init; } = Retention.Forever;
@@ -50,18 +52,20 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
 
     public long EndOffset => Lag.EndOffset ?? -1;
 
-    /// <summary>Grows with each record that the group is done with; -1 before its first commit.</summary>
+    /// <summary>
+    /// The group's progress: its committed offset or, for a share group, the end offset minus the lag. It is -1 before the first commit.
+    /// </summary>
     public long Position =>
         Lag.Committed is not { } committed ? -1
         : WaitingCount is null ? committed
         : EndOffset - (Lag.Records ?? 0);
 
-    /// <summary>A read_committed consumer has to wait for an open transaction here.</summary>
+    /// <summary>Whether an open transaction blocks read_committed consumers at this position.</summary>
     public bool IsBlocked => !HasReadable && Lag.Records > 0 && LastStableOffset < EndOffset;
 
     /// <summary>Returns a copy updated from the first unread record.</summary>
     /// <param name="timestampMs">
-    /// Of the first committed record that is unread: -1 if it is unknown, and null if there is no such record.
+    /// The timestamp of the first unread committed record; -1 if unknown, or null if there is no such record.
     /// </param>
     public PartitionSample WithFirstRecord(long? timestampMs, long wallClockMs) =>
         // A group beyond the last stable offset reads uncommitted records.
@@ -74,8 +78,8 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
             : this;
 }
 
-/// <summary>When a topic deletes its records.</summary>
-/// <param name="Ms">Negative for no limit.</param>
+/// <summary>The retention limits of a topic.</summary>
+/// <param name="Ms">The retention time; negative for no limit.</param>
 public sealed record Retention(long Ms, bool HasSizeLimit)
 {
     public static Retention Forever { get; } = new(-1, HasSizeLimit: false);

@@ -1,7 +1,7 @@
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>How a group is doing: the worst of its partitions, or a condition of its members. Immutable.</summary>
-/// <param name="Partitions">Worst first.</param>
+/// <summary>The health of a group: its worst partition status, or a membership problem. Immutable.</summary>
+/// <param name="Partitions">The status of each partition, worst first.</param>
 public sealed record GroupStatus(GroupSample Sample, Condition Condition, IReadOnlyList<PartitionStatus> Partitions)
 {
     /// <summary>The client that keeps joining, or the members that a rebalance waits for; empty for none.</summary>
@@ -15,25 +15,25 @@ public sealed record GroupStatus(GroupSample Sample, Condition Condition, IReadO
     public bool IsProblem => Condition >= Condition.OpenTransaction;
 }
 
-/// <summary>How a group is doing in one partition. Immutable.</summary>
-/// <param name="Member">Null if none reads it.</param>
+/// <summary>The health of a group in one partition. Immutable.</summary>
+/// <param name="Member">The member assigned to the partition; null if there is none.</param>
 public sealed record PartitionStatus(PartitionSample Sample, Condition Condition, MemberSample? Member)
 {
-    /// <summary>When the group was first seen at its position; null while it is not behind.</summary>
+    /// <summary>The time at which the group was first observed at its current position; null if it has no lag.</summary>
     public long? StillSinceMs { get; init; }
 
-    /// <summary>The records that the group reads in a second; null unless it is behind and moves.</summary>
+    /// <summary>The group's read throughput in records/s; null unless the group is lagging and making progress.</summary>
     public double? ReadPerSecond { get; init; }
 
     public double? WrittenPerSecond { get; init; }
 
     public long LostCount { get; init; }
 
-    /// <summary>The time until the group will have caught up; null unless it gains on the producers.</summary>
+    /// <summary>The estimated seconds until the group catches up; null unless it reads faster than producers write.</summary>
     public double? SecondsLeft => ReadPerSecond > WrittenPerSecond ? Sample.Lag.Records / (ReadPerSecond - WrittenPerSecond) : null;
 }
 
-/// <summary>The statuses, by rising urgency. Their names appear in metrics and in JSON.</summary>
+/// <summary>The possible group statuses, in order of increasing urgency. Their names appear in metrics and in JSON.</summary>
 public enum Condition
 {
     /// <summary>No member reads, and the lag is not known to grow.</summary>
@@ -50,7 +50,7 @@ public enum Condition
     Behind,
     CatchingUp,
 
-    /// <summary>A leader does not respond.</summary>
+    /// <summary>The status cannot be determined, because a partition leader is not responding.</summary>
     Unknown,
     Held,
 
@@ -58,10 +58,10 @@ public enum Condition
     OpenTransaction,
     TooSlow,
 
-    /// <summary>Too slow in a partition that gets far more records than the others.</summary>
+    /// <summary>The group cannot keep up with a partition that receives far more records than the others.</summary>
     Skewed,
 
-    /// <summary>The lag grows, and no member is there.</summary>
+    /// <summary>The lag is growing, and the group has no members.</summary>
     NoMembers,
     Stuck,
 
@@ -71,7 +71,7 @@ public enum Condition
     /// <summary>The group rebalances repeatedly, or a rebalance does not finish.</summary>
     Rebalancing,
 
-    /// <summary>Members keep joining, and none gets past one offset.</summary>
+    /// <summary>Members rejoin repeatedly without advancing past the same offset.</summary>
     Crashing,
 
     /// <summary>Retention is about to delete unread records.</summary>

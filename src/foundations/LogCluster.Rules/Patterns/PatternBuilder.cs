@@ -7,7 +7,8 @@ namespace LogCluster.Rules.Patterns;
 internal delegate PatternState PatternPart(PatternState next);
 
 /// <summary>
-/// Thompson's construction of an automaton. Every part creates a state, so the limit on states also limits the time of the construction.
+/// Builds a regex automaton with Thompson's construction. Every part creates a state, so the limit on states also limits the time of the
+/// construction.
 /// </summary>
 internal sealed class PatternBuilder(int statesMax)
 {
@@ -18,7 +19,7 @@ internal sealed class PatternBuilder(int statesMax)
 
     public int StateCount { get; private set; }
 
-    /// <summary>Reads a group, or builds a repetition, one level deeper.</summary>
+    /// <summary>Runs a nested parsing or building step. Throws <c>FormatException</c> if the nesting exceeds <c>DepthMax</c>.</summary>
     public T Nested<T>(Func<T> inner)
     {
         if (++_depth > DepthMax)

@@ -17,16 +17,21 @@ public sealed class PatternMatcher
 
     private readonly PatternState _accepting = new();
 
-    /// <summary>The prefixes of the previous text, from the empty one up, each with its part of <see cref="_saved"/>.</summary>
+    /// <summary>
+    /// The cached prefixes of the previously matched text, starting with the empty prefix. Each entry refers to a range of
+    /// <see cref="_saved"/>.
+    /// </summary>
     private readonly Stack<(int Length, int LastCharacter, int From, int To)> _prefixes = new([(0, PatternState.NoCharacter, 0, 1)]);
 
-    /// <summary>The states that each of those prefixes leads to.</summary>
+    /// <summary>The automaton states reached after each prefix in <c>_prefixes</c>.</summary>
     private readonly List<PatternState> _saved;
     private string _previous = "";
     private Stack<PatternState> _current = [];
     private Stack<PatternState> _following = [];
 
-    /// <summary>Counts the calls of <see cref="TryAdvance"/> over all texts, so the states never need a reset.</summary>
+    /// <summary>
+    /// A generation counter, incremented by each <see cref="TryAdvance"/> call, so that visited marks on states never require a reset.
+    /// </summary>
     private long _pass;
 
     /// <summary>
@@ -40,7 +45,7 @@ public sealed class PatternMatcher
         StepsLeft = stepsMax;
     }
 
-    /// <summary>The matcher has used all its steps. From then on, <see cref="Matches"/> returns false even for a matching text.</summary>
+    /// <summary>Whether the step limit is exhausted. From then on, <see cref="Matches"/> returns false even for a matching text.</summary>
     public bool IsOutOfSteps { get; private set; }
 
     /// <summary>The remaining steps. To share one limit among several patterns, set it before each match.</summary>
@@ -87,7 +92,7 @@ public sealed class PatternMatcher
     }
 
     /// <summary>
-    /// Visits each state that the text reaches at this position, once, and keeps the successors of those that consume the character.
+    /// Advances the automaton by one character. Visits each reachable state once, and retains the successors of the states that match.
     /// </summary>
     private bool TryAdvance(int before, int character)
     {

@@ -11,12 +11,14 @@ namespace LogCluster.Rules.Patterns;
 /// <param name="isPerl">Whether to accept the Perl extensions to the RE2 syntax.</param>
 internal sealed class PatternParser(string pattern, bool isPerl)
 {
-    /// <summary>The longest string that the records of a group can hold.</summary>
+    /// <summary>The maximum pattern length, which is the longest string that a group record can store.</summary>
     private const int LengthMax = short.MaxValue;
 
     private const int RepetitionsMax = 1_000;
 
-    /// <summary>The states that repetitions may add. Without them, a character of the pattern needs two at most.</summary>
+    /// <summary>
+    /// The maximum number of states that repetitions may add. Otherwise each pattern character requires at most two states.
+    /// </summary>
     private const int RepeatedStatesMax = 10_000;
 
     private static readonly SearchValues<char> CountCharacters = SearchValues.Create("0123456789,");
@@ -107,7 +109,9 @@ internal sealed class PatternParser(string pattern, bool isPerl)
         : _reader.Skip("?") ? (0, 1)
         : Counts();
 
-    /// <summary>Reads <c>{2}</c>, <c>{2,}</c> or <c>{2,5}</c>. Any other brace stands for itself.</summary>
+    /// <summary>
+    /// Parses a repetition count: <c>{2}</c>, <c>{2,}</c> or <c>{2,5}</c>. Returns null for any other brace, which is a literal.
+    /// </summary>
     private (int Min, int? Max)? Counts()
     {
         if (_reader.Rest is not ['{', .. var rest] || rest.IndexOfAnyExcept(CountCharacters) is not (> 0 and var end) || rest[end] != '}')

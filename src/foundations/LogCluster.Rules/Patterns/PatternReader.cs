@@ -2,7 +2,7 @@ using System.Text;
 
 namespace LogCluster.Rules.Patterns;
 
-/// <summary>A position in the text of a pattern. Throws <see cref="FormatException"/> where the text ends too early.</summary>
+/// <summary>A cursor for reading a pattern's text. Throws <see cref="FormatException"/> if the pattern ends unexpectedly.</summary>
 internal sealed class PatternReader(string pattern, bool isPerl)
 {
     private int _position;
@@ -15,7 +15,7 @@ internal sealed class PatternReader(string pattern, bool isPerl)
     public FormatException Invalid() =>
         new($"The pattern has a syntax error near character {_position}.{(isPerl ? "" : " RE2 has no lookaround and no backreferences.")}");
 
-    /// <summary>Skips the text if it comes next.</summary>
+    /// <summary>Consumes the given text if it is at the current position, and returns whether it was.</summary>
     public bool Skip(string text)
     {
         var isNext = Rest.StartsWith(text, StringComparison.Ordinal);
@@ -26,7 +26,7 @@ internal sealed class PatternReader(string pattern, bool isPerl)
 
     public string Read(int length) => length >= 0 && length <= Rest.Length ? pattern[_position..(_position += length)] : throw Invalid();
 
-    /// <summary>Returns the text up to <paramref name="end"/>, and skips both.</summary>
+    /// <summary>Reads the text before the delimiter <paramref name="end"/>, and advances past the delimiter.</summary>
     public string ReadUntil(string end)
     {
         var text = Read(Rest.IndexOf(end, StringComparison.Ordinal));

@@ -11,12 +11,12 @@ internal sealed class PatternSearch(string text, long stepsMax)
 {
     private const int Unset = -1;
 
-    /// <summary>Remembering a fork takes about as long as this many other steps.</summary>
+    /// <summary>The step cost of recording a visited fork.</summary>
     private const int ForkSteps = 3;
 
     private readonly Stack<Cursor> _untried = [];
 
-    /// <summary>Negative once the limit is exceeded. The result of the search is then meaningless.</summary>
+    /// <summary>The remaining step budget. A negative value means that the limit was exceeded and the search result is invalid.</summary>
     public long StepsLeft { get; private set; } = stepsMax;
 
     public bool Find(PatternState start, int captureSlots)

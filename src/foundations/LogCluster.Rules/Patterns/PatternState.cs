@@ -1,6 +1,6 @@
 namespace LogCluster.Rules.Patterns;
 
-/// <summary>A condition on the place between two characters, such as <c>^</c> or <c>\b</c>.</summary>
+/// <summary>Tests a zero-width assertion between two characters, such as <c>^</c> or <c>\b</c>.</summary>
 internal delegate bool PatternAnchor(int before, int after);
 
 /// <summary>
@@ -9,7 +9,7 @@ internal delegate bool PatternAnchor(int before, int after);
 /// </summary>
 internal sealed class PatternState
 {
-    /// <summary>Stands in for the character before the start of a text, and for the one after its end.</summary>
+    /// <summary>The sentinel character for positions before the start or after the end of the text.</summary>
     public const int NoCharacter = -1;
 
     public CharacterSet? Characters { get; init; }

@@ -30,7 +30,7 @@ internal sealed class LikePattern
         _fallbacks = _segments.ConvertAll(FallbacksOf);
     }
 
-    /// <summary>Returns the most steps that the search for the unanchored segments takes in a text of this length.</summary>
+    /// <summary>Returns the worst-case number of steps to find the unanchored segments in a text of this length.</summary>
     public long SearchStepsOf(int length) =>
         _segments
             .Skip(1)

@@ -20,7 +20,9 @@ public sealed class MessageSelector
 
     public string Text { get; }
 
-    /// <summary>The work of one evaluation for typical property values. It grows at most linearly with their length.</summary>
+    /// <summary>
+    /// The estimated steps per evaluation for typical property values. The cost grows at most linearly with value length.
+    /// </summary>
     public long EstimatedSteps { get; }
 
     /// <summary>The correlation id that every matching message has, which lets a queue use an index; null if there is none.</summary>
@@ -48,7 +50,7 @@ public abstract class SelectorInput
 
     private readonly Dictionary<string, object?> _values = new(StringComparer.Ordinal);
 
-    /// <summary>The work after which an evaluation is abandoned.</summary>
+    /// <summary>The step limit above which an evaluation is abandoned.</summary>
     public long StepsMax { get; init; } = 1_000_000;
 
     /// <summary>The work of the last evaluation, in steps of about ten nanoseconds.</summary>
@@ -57,7 +59,10 @@ public abstract class SelectorInput
     /// <summary>Whether the last evaluation was abandoned because it took too many steps.</summary>
     public bool IsExceeded => Steps > StepsMax;
 
-    /// <summary>Returns a bool, long, double or string; any other object for other types, and null for a missing value.</summary>
+    /// <summary>
+    /// Returns the value of a header field or property, or null if it is missing. Supported types are bool, long, double and string; other
+    /// types yield an opaque object.
+    /// </summary>
     public object? this[string identifier] =>
         IsExceeded ? null
         : _values.TryGetValue(identifier, out var value) ? value

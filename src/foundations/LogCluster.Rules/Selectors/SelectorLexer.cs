@@ -88,6 +88,6 @@ internal sealed class SelectorLexer(string text)
     }
 }
 
-/// <summary>A token, of which exactly one part is set.</summary>
+/// <summary>A selector token: exactly one of a symbol, an identifier or a literal.</summary>
 /// <param name="Symbol">An operator or a keyword in upper case; empty at the end of the selector.</param>
 internal readonly record struct Token(int Index, string? Symbol = null, string? Identifier = null, object? Literal = null);

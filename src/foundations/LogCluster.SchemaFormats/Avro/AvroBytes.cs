@@ -16,7 +16,7 @@ internal static partial class AvroBytes
     /// <summary>The maximum size of a decimal shown as a number, because formatting takes quadratic time.</summary>
     private const int DecimalBytesMax = 128;
 
-    /// <summary>The only member of the object that stands for a decimal which cannot be shown as a number.</summary>
+    /// <summary>The JSON property that contains the raw bytes of a decimal that cannot be displayed as a number.</summary>
     private const string RawMember = "base64";
 
     public static void Write(AvroType type, ReadOnlyMemory<byte> bytes, Utf8JsonWriter json, WorkBudget workBudget)

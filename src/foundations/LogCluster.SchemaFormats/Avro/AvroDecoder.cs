@@ -121,7 +121,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
             || union.Branches[new ByteCursor(encoded.WrittenMemory).ReadZigzag()] != branch;
     }
 
-    /// <summary>Returns the first member name of the next record or map, or null if it certainly has no single member.</summary>
+    /// <summary>Peeks at the member name of the next record or map, if it may have exactly one member. Otherwise returns null.</summary>
     private string? PeekOnlyMember(AvroType type)
     {
         if (type.Kind == AvroKind.Record)

@@ -17,7 +17,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
     private readonly Dictionary<string, AvroType> _named = new(StringComparer.Ordinal);
     private bool _isStrict;
 
-    /// <summary>The named types that the last schema has declared itself.</summary>
+    /// <summary>The named types declared by the most recently parsed schema, excluding referenced schemas.</summary>
     public HashSet<AvroType> Declared { get; } = [];
 
     /// <summary>All named types, including those of previously parsed schemas.</summary>

@@ -57,7 +57,7 @@ internal static partial class IsoTime
     private static partial Regex Shape();
 }
 
-/// <summary>The parts that a time value has.</summary>
+/// <summary>Which components, such as date or time of day, a time value contains.</summary>
 internal enum TimeKind
 {
     Instant,

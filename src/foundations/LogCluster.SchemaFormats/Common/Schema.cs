@@ -10,7 +10,7 @@ public abstract class Schema
     /// <summary>The schema text without its original formatting.</summary>
     public abstract string Text { get; }
 
-    /// <summary>The text that a registration stores unless it normalizes.</summary>
+    /// <summary>The schema text that the registry stores when normalization is not requested.</summary>
     public virtual string StoredText => Text;
 
     /// <summary>The text with referenced types inline, for <c>format=resolved</c>; null if the format has no such form.</summary>
@@ -70,7 +70,7 @@ public abstract class Schema
 }
 
 /// <summary>One reason why a reader's schema cannot read the data of a writer's.</summary>
-/// <param name="Place">The field or the type.</param>
+/// <param name="Place">The incompatible field or type.</param>
 /// <param name="Remedy">A change that would be compatible.</param>
 public sealed record Conflict(string Place, string Problem, string Remedy)
 {

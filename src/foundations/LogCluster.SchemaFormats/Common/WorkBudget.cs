@@ -4,8 +4,8 @@ using LogCluster.Rules.Patterns;
 namespace LogCluster.SchemaFormats.Common;
 
 /// <summary>
-/// Limits the work and the depth of one task, so a hostile schema or record costs only its request. A step is about the work for one byte.
-/// Beyond a limit it throws <see cref="WorkLimitException"/>. Not thread-safe.
+/// Limits the work and nesting depth of one operation, so that a malicious schema or record affects only its own request. One step is
+/// roughly the cost of processing one byte. Exceeding a limit throws <see cref="WorkLimitException"/>. Not thread-safe.
 /// </summary>
 public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 {
@@ -26,7 +26,7 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 
     internal long StepsLeft => steps - StepsSpent;
 
-    /// <summary>The compiled patterns, which the tasks of one sequence share.</summary>
+    /// <summary>The cache of compiled patterns, shared with the budgets that <c>Next</c> creates.</summary>
     private PatternCache Patterns
     {
         get => field ??= new();

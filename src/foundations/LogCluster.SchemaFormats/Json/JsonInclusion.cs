@@ -177,7 +177,7 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
                 ?? new(place, $"the reader's {keyword} has no choice for the writer's {JsonRule.WordsOf(kind)}", Loosen);
     }
 
-    /// <summary>Returns true only if no value of these kinds satisfies both the case and the other rules.</summary>
+    /// <summary>Returns true only if no value of the given JSON kinds can satisfy both sets of rules.</summary>
     private bool AreDisjoint(List<JsonRule> one, List<JsonRule> others, JsonKinds kinds, bool looksInside) =>
         CasesOf(others)
             .TrueForAll(other =>
@@ -248,7 +248,8 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
     }
 
     /// <summary>
-    /// Compares the properties that neither side names: those that match a pattern of the reader, or those that match none.
+    /// Checks compatibility for properties that neither schema declares by name. It covers the properties that match one reader pattern, or
+    /// no pattern.
     /// </summary>
     private Conflict? CompareUnnamed(JsonRule reader, string? pattern, JsonRule read, List<JsonRule> writer, string place)
     {

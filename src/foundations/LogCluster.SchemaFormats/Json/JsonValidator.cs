@@ -19,7 +19,7 @@ internal sealed class JsonValidator(WorkBudget workBudget)
             : double.IsInteger(value / factor) || value % factor == 0;
 
     /// <summary>Validates a value. Returns the path and the first error, or null if it is valid.</summary>
-    /// <param name="evaluated">Gets the properties or positions that the rule has looked at, if the value is valid.</param>
+    /// <param name="evaluated">Receives the evaluated property names or array indexes, if the value is valid.</param>
     public string? FaultOf(JsonRule rule, JsonElement value, HashSet<string>? evaluated = null)
     {
         using var level = workBudget.Descend();

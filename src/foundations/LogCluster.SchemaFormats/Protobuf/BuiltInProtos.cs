@@ -62,7 +62,10 @@ internal static class BuiltInProtos
     /// <summary>Returns one of Google's common types, which a reference with the same name overrides; null for other paths.</summary>
     public static FileDescriptorProto? FindCommon(string path) => Array.Find(Common, file => file.Name == path)?.ToProto();
 
-    /// <summary>Returns one of Confluent's files, whose directory name differs between clients; null for other paths.</summary>
+    /// <summary>
+    /// Returns the source of a built-in Confluent .proto file; null for other paths. Clients import these files under different directory
+    /// names.
+    /// </summary>
     public static string? FindText(string path) =>
         path switch
         {

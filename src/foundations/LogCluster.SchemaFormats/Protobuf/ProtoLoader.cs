@@ -7,7 +7,7 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Protobuf;
 
-/// <summary>Loads a file after its imports, each of them once. Single use.</summary>
+/// <summary>Loads a .proto file and its imports, dependencies first and each file only once. Single use.</summary>
 internal sealed class ProtoLoader(List<(string Name, string Text)> imports, WorkBudget workBudget)
 {
     private readonly HashSet<string> _started = new(StringComparer.Ordinal);
@@ -46,7 +46,9 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
         return (file, messages);
     }
 
-    /// <summary>Returns the messages of the first public import that has any. A file without messages stands for that import.</summary>
+    /// <summary>
+    /// Returns the messages of the first public import that declares any. A file without its own messages uses these instead.
+    /// </summary>
     public List<ProtoMessage> FindExportedMessages(FileDescriptorProto file) =>
         Reachable(PublicImportsOf(file), PublicImportsOf).FirstOrDefault(import => import.Messages.Count > 0).Messages ?? [];
 

@@ -5,7 +5,7 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Protobuf;
 
-/// <summary>An option as a .proto file writes it. It has a constant, a string or members.</summary>
+/// <summary>An option as written in a .proto file. Its value is a constant, a string or a list of nested options.</summary>
 /// <param name="Name">The option name. An extension's name begins with a parenthesis.</param>
 internal sealed record ProtoOption(string Name, string? Constant = null, byte[]? Bytes = null, List<ProtoOption>? Members = null)
 {
@@ -23,7 +23,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         : Bytes is not null ? $"\"{ProtoTokens.Escape(Bytes)}\""
         : Text;
 
-    /// <summary>Reads <c>a.b = 1</c> as <c>a = { b: 1 }</c>.</summary>
+    /// <summary>Parses one option. A dotted name such as <c>a.b = 1</c> is treated as <c>a = { b: 1 }</c>.</summary>
     public static ProtoOption Read(ProtoTokens tokens, WorkBudget workBudget)
     {
         using var level = workBudget.Descend();

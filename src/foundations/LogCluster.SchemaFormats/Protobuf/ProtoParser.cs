@@ -225,7 +225,7 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
     }
 
     /// <summary>Parses a field declaration into the given descriptor.</summary>
-    /// <param name="siblings">Gets the type that a map or a group declares.</param>
+    /// <param name="siblings">Receives the message type that a map or group field implicitly declares.</param>
     private FieldDescriptorProto ReadField(FieldDescriptorProto field, IList<DescriptorProto> siblings)
     {
         if (_tokens.Next == "required" && _file.HasSyntax)

@@ -8,7 +8,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// <summary>
 /// Prints a resolved descriptor as a .proto file. Messages keep their order, because records name them by their positions. Single use.
 /// </summary>
-/// <param name="isSorted">Sorts imports, enums and fields.</param>
+/// <param name="isSorted">Whether to sort imports, enums and fields.</param>
 internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, WorkBudget workBudget)
 {
     private readonly StringBuilder _text = new();

@@ -19,7 +19,10 @@ internal sealed class ProtoSymbols(ProtoTypes types, WorkBudget workBudget)
         Package,
     }
 
-    /// <summary>Throws <see cref="SchemaException"/> for the first violation in the most recently added file.</summary>
+    /// <summary>
+    /// Validates name uniqueness and type visibility. Throws <see cref="SchemaException"/> for the first violation in the most recently
+    /// added file.
+    /// </summary>
     /// <param name="imported">The direct and transitive imports.</param>
     /// <param name="visible">The direct imports, and the files that they import publicly.</param>
     public void Validate(FileDescriptorProto file, IEnumerable<FileDescriptorProto> imported, IEnumerable<FileDescriptorProto> visible)

@@ -268,7 +268,7 @@ internal sealed class ProtoField(
 
     public static string TypeTextOf(FieldDescriptorProto field) => field.TypeName.Length > 0 ? field.TypeName : WordOf(field.Type);
 
-    /// <summary>Returns whether a .proto file may spell a constant of this type so. It does not check the numeric range.</summary>
+    /// <summary>Returns whether the text is a valid .proto literal for this field's type. It does not check the numeric range.</summary>
     public bool AcceptsConstant(string text) =>
         Kind switch
         {

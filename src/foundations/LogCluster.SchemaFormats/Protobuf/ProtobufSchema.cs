@@ -14,7 +14,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// </summary>
 public sealed class ProtobufSchema : Schema
 {
-    /// <summary>The lowest byte with which a field can begin.</summary>
+    /// <summary>The smallest valid first byte of a Protobuf field tag.</summary>
     private const byte FirstTag = 8;
 
     private readonly FileDescriptorProto _file;

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// Slows down the addresses that send wrong passwords, on all listeners of a node. It never slows an account, or a stranger could lock its
-/// user out. Thread-safe.
+/// Throttles IP addresses that send wrong passwords, across all listeners of a node. Accounts are never throttled, because an attacker
+/// could then lock users out. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Each address has a leaky bucket: a wrong password adds to its debt, and time pays that off. The outcome of a login waits for the debt

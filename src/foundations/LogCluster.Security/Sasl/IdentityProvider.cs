@@ -6,10 +6,10 @@ using LogCluster.Security.Tls;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// An address of an OAuth provider, or a file in its place. As in Kafka, HTTPS takes its <c>ssl.*</c> keys from the JAAS options (KIP-768),
-/// and otherwise trusts the authorities of the system. Thread-safe.
+/// Reads from an OAuth provider's URL, or from a local file that substitutes for the provider. As in Kafka, HTTPS takes its <c>ssl.*</c>
+/// keys from the JAAS options (KIP-768), and otherwise trusts the authorities of the system. Thread-safe.
 /// </summary>
-/// <param name="name">Stands for the address in messages, because an address may contain a secret.</param>
+/// <param name="name">The name used in error messages instead of the URL, which may contain a secret.</param>
 internal sealed class IdentityProvider(string name, Uri address, TlsContext? trust = null)
 {
     private const int ResponseBytesMax = 1 << 20;

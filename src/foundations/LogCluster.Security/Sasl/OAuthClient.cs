@@ -6,8 +6,8 @@ using LogCluster.Security.Settings;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// The client's side of OAUTHBEARER. The token comes from a file, or from a provider for the client's credentials (RFC 6749, section 4.4).
-/// Thread-safe.
+/// Implements the client side of SASL/OAUTHBEARER. It reads the token from a file, or obtains it with the client credentials grant (RFC
+/// 6749, section 4.4). Thread-safe.
 /// </summary>
 internal sealed class OAuthClient
 {

@@ -5,8 +5,8 @@ using LogCluster.Security.Settings;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// OAUTHBEARER (RFC 7628, KIP-768) with signed JSON Web Tokens. No setting turns off the check of signature, issuer, audience or expiry.
-/// Thread-safe.
+/// Implements the server side of SASL/OAUTHBEARER (RFC 7628, KIP-768) with signed JSON Web Tokens. No setting turns off the check of
+/// signature, issuer, audience or expiry. Thread-safe.
 /// </summary>
 public sealed class OAuthServer(SecuritySettings settings, TimeProvider time)
 {

@@ -5,10 +5,15 @@ using LogCluster.Security.Settings;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>PLAIN (RFC 4616), for the options <c>user_NAME="PASSWORD"</c> of <c>sasl.jaas.config</c>. Immutable.</summary>
+/// <summary>
+/// Implements the server side of SASL/PLAIN (RFC 4616), for users defined as <c>user_NAME="PASSWORD"</c> in <c>sasl.jaas.config</c>.
+/// Immutable.
+/// </summary>
 public sealed class PlainServer
 {
-    /// <summary>The JAAS option that also admits SCRAM users, including those of whom only a RabbitMQ password hash is known.</summary>
+    /// <summary>
+    /// The JAAS option that lets SCRAM users authenticate with PLAIN, including users that have only a RabbitMQ password hash.
+    /// </summary>
     public const string ScramUsersOption = "scramUsers";
 
     private readonly Func<string, string, Task<Identity>>? _others;

@@ -4,7 +4,9 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>A password as RabbitMQ stores it: four bytes of salt, and the SHA-256 or SHA-512 of salt and password.</summary>
+/// <summary>
+/// Creates and verifies RabbitMQ password hashes: a four-byte salt, followed by the SHA-256 or SHA-512 of the salt and password.
+/// </summary>
 public static class RabbitHashes
 {
     private const int SaltBytes = 4;
@@ -12,7 +14,7 @@ public static class RabbitHashes
     /// <summary>Hashes the password with a fresh salt.</summary>
     public static byte[] Of(string password) => Of(ScramMechanism.Sha256, RandomBytes(SaltBytes), password);
 
-    /// <summary>A hash that fits no password.</summary>
+    /// <summary>Creates a random hash that no password matches.</summary>
     public static byte[] OfNoPassword() => RandomBytes(SaltBytes + ScramMechanism.Sha256.HashBytes);
 
     /// <summary>Generates random bytes for salts, and for secrets that match no password.</summary>
@@ -22,7 +24,7 @@ public static class RabbitHashes
         return RandomNumberGenerator.GetBytes(count);
     }
 
-    /// <summary>RabbitMQ's name for the algorithm; null if the hash has the length of none that we check.</summary>
+    /// <summary>Returns RabbitMQ's name for a hash's algorithm; null if the hash length matches no supported algorithm.</summary>
     public static string? AlgorithmOf(byte[] hash) =>
         MechanismOf(hash) is { } mechanism ? $"rabbit_password_hashing_sha{8 * mechanism.HashBytes}" : null;
 

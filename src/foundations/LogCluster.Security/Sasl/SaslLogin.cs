@@ -10,7 +10,7 @@ namespace LogCluster.Security.Sasl;
 /// <summary>Logs a client in with SaslHandshake and SaslAuthenticate (KIP-152). Thread-safe.</summary>
 public sealed class SaslLogin : ILogin
 {
-    /// <summary>The version of both SASL APIs in which messages are wrapped, and the response has the length of the session.</summary>
+    /// <summary>The version of both SASL APIs. It wraps SASL messages in Kafka requests, and reports the session lifetime.</summary>
     private const short Version = 1;
 
     private readonly Func<SaslExchange, Task> _converse;
@@ -45,7 +45,7 @@ public sealed class SaslLogin : ILogin
     }
 
     /// <summary>Configures authentication with a user name and a password.</summary>
-    /// <param name="mechanism">PLAIN, or one of SCRAM.</param>
+    /// <param name="mechanism">PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.</param>
     public SaslLogin(string mechanism, string user, string password) =>
         (Mechanism, Account, _converse) = (
             mechanism,

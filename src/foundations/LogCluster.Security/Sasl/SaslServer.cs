@@ -4,7 +4,7 @@ using LogCluster.Security.Settings;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>The mechanisms of one listener. Thread-safe.</summary>
+/// <summary>Authenticates clients with the SASL mechanisms enabled on one listener. Thread-safe.</summary>
 public sealed class SaslServer
 {
     private const string Key = "sasl.enabled.mechanisms";
@@ -26,10 +26,10 @@ public sealed class SaslServer
     /// <summary>The mechanisms that take a name and a password.</summary>
     public IEnumerable<string> PasswordMechanisms => Offers.Select(offer => offer.Name).Where(name => name != SaslNames.OAuthBearer);
 
-    /// <summary>The check of tokens; null without OAUTHBEARER.</summary>
+    /// <summary>The OAuth token validator; null if OAUTHBEARER is disabled.</summary>
     public OAuthServer? OAuth { get; private set; }
 
-    /// <summary>Whether the users of the metadata can authenticate here.</summary>
+    /// <summary>Whether a SCRAM mechanism is enabled, so that users stored in the cluster metadata can authenticate.</summary>
     public bool HasScram => _scram.Count > 0;
 
     /// <summary>Whether the configuration names this user for PLAIN.</summary>
@@ -38,14 +38,14 @@ public sealed class SaslServer
     /// <summary>Whether PLAIN or SCRAM has a user of this name.</summary>
     public bool Knows(string user) => HasPlainUser(user) || _scram.Exists(scram => scram.Knows(user));
 
-    /// <summary>Whether a user of PLAIN or SCRAM has this password.</summary>
+    /// <summary>Returns whether the password is correct for the named PLAIN or SCRAM user.</summary>
     public async Task<bool> AcceptsAsync(string user, string password) =>
         _plain?.Accepts(user, password) == true
         || (await Task.WhenAll(_scram.Select(scram => scram.AcceptsAsync(user, password)))).Contains(true);
 
     /// <summary>
-    /// Finds the user of a protocol that has only a name and a secret. A JSON Web Token names its user itself, as in RabbitMQ. Throws
-    /// <see cref="LoginException"/>.
+    /// Authenticates a user name and secret, and returns the identity and maximum session lifetime. If the secret is a JSON Web Token, the
+    /// token determines the user, as in RabbitMQ. Throws <see cref="LoginException"/>.
     /// </summary>
     internal async Task<(Identity Identity, TimeSpan SessionMax)> IdentifyAsync(string user, string secret)
     {

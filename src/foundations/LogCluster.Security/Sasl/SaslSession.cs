@@ -29,13 +29,15 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
     /// <summary>The user that has authenticated; null before the first authentication.</summary>
     public Identity? Identity { get; private set; }
 
-    /// <summary>Why the connection ends, for the log. The client learns less.</summary>
+    /// <summary>The detailed rejection reason for the server log. The client receives a less specific message.</summary>
     public string? Refusal { get; private set; }
 
-    /// <summary>The existing user whose password the refused client has tried; null for all other refusals.</summary>
+    /// <summary>The user name, if the client was rejected after trying a password for an existing user; otherwise null.</summary>
     public string? RefusedUser { get; private set; }
 
-    /// <summary>Responds to a frame that belongs to the login. Null lets the frame pass.</summary>
+    /// <summary>
+    /// Handles an authentication frame and returns the reply. Returns null if the frame may proceed to the request handler.
+    /// </summary>
     public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
     {
         Invariant.Check(Refusal is null);
@@ -56,7 +58,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         );
     }
 
-    /// <summary>Whether the time of the last authentication is over. From any thread.</summary>
+    /// <summary>Whether the authenticated session has expired. Thread-safe.</summary>
     public bool HasExpired => time.GetElapsedTime(_startedAt) >= _lifetime;
 
     /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>

@@ -3,13 +3,15 @@ using LogCluster.Networking;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>The server's response to one message of a client. Throws <see cref="LoginException"/> with the reason for the log.</summary>
+/// <summary>
+/// Handles one SASL client message, and returns the server's next step. Throws <see cref="LoginException"/> with the reason for the log.
+/// </summary>
 public delegate Task<SaslStep> SaslResponder(string message);
 
 /// <summary>Sends one message of a client, and returns the server's response. Throws <see cref="IOException"/>.</summary>
 public delegate Task<string> SaslExchange(string message);
 
-/// <summary>A response of the server, and what follows it.</summary>
+/// <summary>One step of a SASL exchange: the server's response, and how the exchange continues.</summary>
 public abstract record SaslStep(string Answer)
 {
     public sealed record Challenge(string Answer, SaslResponder Next) : SaslStep(Answer);
@@ -17,15 +19,15 @@ public abstract record SaslStep(string Answer)
     public sealed record Success(string Answer, Identity Identity) : SaslStep(Answer);
 }
 
-/// <summary>The user that a login has proven.</summary>
-/// <param name="ExpiresAt">Of a token; null for a password.</param>
+/// <summary>An authenticated user.</summary>
+/// <param name="ExpiresAt">The token's expiry time; null for password authentication.</param>
 public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsTokenAuthenticated = false)
 {
-    /// <summary>Whether the user or the token has been deleted since; null if that cannot happen. From any thread.</summary>
+    /// <summary>Returns whether the user or token was deleted after authentication; null if it cannot be deleted. Thread-safe.</summary>
     public Func<bool>? IsDeleted { get; init; }
 }
 
-/// <summary>The names that mechanisms and their messages share.</summary>
+/// <summary>The SASL mechanism names, and helpers that the mechanisms share.</summary>
 public static class SaslNames
 {
     public const string Plain = "PLAIN";

@@ -4,11 +4,13 @@ using LogCluster.Core.Security;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// Writes a user for <c>logcluster.initial.scram.users</c>, as <c>kafka-storage format --add-scram</c> takes it (KIP-900).
+/// Formats SCRAM credentials for <c>logcluster.initial.scram.users</c>, in the syntax of <c>kafka-storage format --add-scram</c> (KIP-900).
 /// </summary>
 public static class ScramNotation
 {
-    /// <summary>The salted password for each mechanism. The name has no comma, quotation mark or bracket.</summary>
+    /// <summary>
+    /// Formats a user's salted password for every SCRAM mechanism. The user name must not contain commas, quotation marks or brackets.
+    /// </summary>
     public static string Of(string user, string password) =>
         string.Join(';', ScramMechanism.All.Select(mechanism => Of(user, password, mechanism)));
 

@@ -6,12 +6,12 @@ using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>Where SCRAM finds its secrets. Thread-safe.</summary>
+/// <summary>Supplies the user credentials and delegation tokens that SCRAM verifies against. Thread-safe.</summary>
 public interface IScramAccounts
 {
     ScramCredential? FindUser(string name, ScramMechanism mechanism);
 
-    /// <summary>A delegation token (KIP-48), which may have expired.</summary>
+    /// <summary>Finds a delegation token's password and owner (KIP-48); null for an unknown id. The token may have expired.</summary>
     (string Password, Identity Owner)? FindToken(string id);
 }
 
@@ -42,7 +42,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
     public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
 
     /// <summary>
-    /// Checks a clear password, as in an HTTP Basic authentication, against the SCRAM credential or RabbitMQ's hash in it.
+    /// Verifies a plaintext password, as sent in HTTP Basic authentication, against the user's SCRAM credential or RabbitMQ hash.
     /// </summary>
     public Task<bool> AcceptsAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>

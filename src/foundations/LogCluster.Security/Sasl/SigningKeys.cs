@@ -4,8 +4,8 @@ using Microsoft.IdentityModel.Tokens;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// The public keys of an OAuth provider (RFC 7517). They are read for the first authentication, when they are old, and for an unknown key.
-/// While the provider is down or has no keys, the last ones count, so it holds up no start. Thread-safe.
+/// Caches an OAuth provider's public keys (RFC 7517). Keys are fetched on first use, when stale, and for an unknown key id, so the provider
+/// never delays startup. The cached keys remain valid while the provider is down or returns no keys. Thread-safe.
 /// </summary>
 internal sealed class SigningKeys(IdentityProvider provider, TimeSpan ageMax, TimeProvider time)
 {

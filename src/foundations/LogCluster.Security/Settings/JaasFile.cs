@@ -2,23 +2,23 @@ using System.Text.RegularExpressions;
 
 namespace LogCluster.Security.Settings;
 
-/// <summary>Java's file of login modules: <c>SECTION { MODULE required NAME="VALUE" ...; ... };</c>.</summary>
+/// <summary>Reads a Java JAAS configuration file: <c>SECTION { MODULE required NAME="VALUE" ...; ... };</c>.</summary>
 public static partial class JaasFile
 {
     public const string Key = "logcluster.sasl.jaas.file";
 
-    /// <summary>The environment variable in which Kafka's scripts take options for Java.</summary>
+    /// <summary>The environment variable from which Kafka scripts read JVM options.</summary>
     public const string Variable = "KAFKA_OPTS";
 
-    /// <summary>Returns the file that a value of <see cref="Variable"/> names; null if it names none.</summary>
+    /// <summary>Extracts the JAAS file path from the JVM options in <see cref="Variable"/>; null if no path is set.</summary>
     public static string? PathIn(string? javaOptions) =>
         javaOptions is null ? null : Option().Matches(javaOptions).LastOrDefault()?.Groups["path"].Value;
 
     /// <summary>
-    /// Returns the entries of the section that Kafka would use; none without such a section. Throws <see cref="InvalidDataException"/> with
-    /// one plain sentence, which quotes nothing of the file.
+    /// Reads the entries of the JAAS section that Kafka would use; empty if the section is missing. Throws
+    /// <see cref="InvalidDataException"/> with a one-sentence message that never quotes the file's contents.
     /// </summary>
-    /// <param name="listener">In lower case; null for a client.</param>
+    /// <param name="listener">The lowercase listener name; null for a client.</param>
     internal static List<string> ReadEntries(string path, string? listener)
     {
         var text = JaasOptions.WithoutComments(Read(path)).Trim();

@@ -21,7 +21,9 @@ internal static partial class JaasOptions
         "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
     ];
 
-    /// <summary>Reads the options; empty if there are none. Among several modules the first value counts, as in Kafka.</summary>
+    /// <summary>
+    /// Reads the JAAS options; empty if there are none. If several modules set an option, the first value wins, as in Kafka.
+    /// </summary>
     public static Dictionary<string, string> Of(SecuritySettings settings)
     {
         if (settings.Text(Key) is { } text)

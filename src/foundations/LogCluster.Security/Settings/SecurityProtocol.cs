@@ -1,7 +1,7 @@
 namespace LogCluster.Security.Settings;
 
-/// <summary>How a listener protects its connections.</summary>
-/// <param name="Code">The number in Kafka's registrations.</param>
+/// <summary>A Kafka security protocol, which specifies whether a listener uses TLS and SASL.</summary>
+/// <param name="Code">The protocol's numeric id in Kafka node registrations.</param>
 public sealed record SecurityProtocol(string Name, short Code, bool HasTls, bool HasSasl)
 {
     public static SecurityProtocol Plaintext { get; } = new("PLAINTEXT", 0, HasTls: false, HasSasl: false);

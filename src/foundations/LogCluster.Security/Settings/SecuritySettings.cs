@@ -3,11 +3,11 @@ using System.Globalization;
 namespace LogCluster.Security.Settings;
 
 /// <summary>
-/// Kafka's keys for TLS and SASL, as one client, listener or mechanism sees them. Whatever reads them throws
-/// <see cref="InvalidDataException"/> with one plain sentence for a wrong value. Immutable.
+/// Resolves the Kafka TLS and SASL settings of one client, listener or mechanism. Readers throw <see cref="InvalidDataException"/> with a
+/// one-sentence message for an invalid value. Immutable.
 /// </summary>
 /// <param name="find">The value of a full key; null if it has none.</param>
-/// <param name="prefixes">Tried in this order before the key itself (KIP-103).</param>
+/// <param name="prefixes">The key prefixes to try, in order, before the unprefixed key (KIP-103).</param>
 public sealed class SecuritySettings(Func<string, string?> find, params string[] prefixes)
 {
     private const string KafkaPackage = "org.apache.kafka.common.security.";
@@ -25,7 +25,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
         "ssl.engine.factory.class",
     ];
 
-    /// <summary>Kafka's own classes whose work is built in here.</summary>
+    /// <summary>The Kafka plugin classes whose functionality LogCluster provides natively.</summary>
     private static readonly string[] BuiltIn =
     [
         "BrokerJwtValidator",
@@ -77,7 +77,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     /// <summary>Returns a setting's value even if it is empty, because an empty value disables some checks.</summary>
     public string? Raw(string key) => Prefixed(key) ?? find(key);
 
-    /// <summary>The value that was set for this listener alone.</summary>
+    /// <summary>Returns a setting's listener-specific override; null if there is none.</summary>
     public string? Prefixed(string key) => prefixes.Select(prefix => find(prefix + key)).FirstOrDefault(value => value is not null);
 
     public string Required(string key) => Text(key) ?? throw new InvalidDataException($"{key} is not set.");

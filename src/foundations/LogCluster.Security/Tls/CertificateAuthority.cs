@@ -5,7 +5,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>A new authority that signs the certificates of nodes. Its owner disposes it.</summary>
+/// <summary>Generates a certificate authority and issues node certificates from it. The owner disposes it.</summary>
 public sealed class CertificateAuthority : IDisposable
 {
     /// <summary>

@@ -10,8 +10,8 @@ using Org.BouncyCastle.Security;
 namespace LogCluster.Security.Tls;
 
 /// <summary>
-/// The content of a key store and a trust store at one moment. Each is PEM, PKCS12 or JKS, as its bytes say. Every call throws
-/// <see cref="InvalidDataException"/> with one plain sentence. Immutable.
+/// A snapshot of a key store and a trust store. The format of each store (PEM, PKCS12 or JKS) is detected from its contents. Failures throw
+/// <see cref="InvalidDataException"/> with a one-sentence message. Immutable.
 /// </summary>
 internal sealed partial class CertificateStores
 {
@@ -35,7 +35,7 @@ internal sealed partial class CertificateStores
     public bool HasSameContent(CertificateStores other) =>
         _own.AsSpan().SequenceEqual(other._own) && _trusted.AsSpan().SequenceEqual(other._trusted);
 
-    /// <summary>The own certificates, of which at least one has its private key; null without a key store.</summary>
+    /// <summary>Reads the key store's certificates; null without a key store. Throws if no certificate has a private key.</summary>
     public X509Certificate2Collection? OpenOwn()
     {
         var own = Open(KeyStore, _own);

@@ -4,11 +4,13 @@ using LogCluster.Networking;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>Spells a subject by RFC 2253 as Java does, so that the ACLs of a Kafka cluster keep their meaning.</summary>
+/// <summary>
+/// Formats certificate subjects according to RFC 2253, exactly as Java does, so that ACLs migrated from Kafka still match.
+/// </summary>
 public static class DistinguishedName
 {
     /// <summary>
-    /// Returns a name as text, which the rules for principals match. Throws <see cref="LoginException"/> for a malformed name.
+    /// Formats a distinguished name as the input for principal mapping rules. Throws <see cref="LoginException"/> for a malformed name.
     /// </summary>
     public static string Of(X500DistinguishedName name)
     {

@@ -5,8 +5,8 @@ using LogCluster.Core;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>Judges the certificate of the peer in one handshake, and keeps the reason for a refusal.</summary>
-/// <param name="trusted">Null for the authorities of the system.</param>
+/// <summary>Validates the peer's certificate in one handshake, and records the reason for any rejection.</summary>
+/// <param name="trusted">The trusted certificates; null to use the system trust store.</param>
 internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfServer)
 {
     public const string ServerUsage = "1.3.6.1.5.5.7.3.1";
@@ -14,14 +14,14 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
 
     private const X509ChainStatusFlags Unanchored = X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot;
 
-    /// <summary>The name that the certificate must have; null for any.</summary>
+    /// <summary>The host name that the certificate must match; null skips host name verification.</summary>
     public string? Host { get; init; }
 
     public bool IsOptional { get; init; }
 
     public SharedNodeKey? NodeKey { get; init; }
 
-    /// <summary>One sentence; null unless the peer was refused.</summary>
+    /// <summary>The reason for rejecting the peer's certificate, as one sentence; null if it was not rejected.</summary>
     public string? Fault { get; private set; }
 
     /// <summary>Creates the chain validation policy. Downloads are disabled, because an untrusted peer would choose the URLs.</summary>
@@ -56,7 +56,7 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
         return $"is not for {Host}, but for {Printable(string.Join(", ", HostsOf(shown).DefaultIfEmpty("its common name")))}";
     }
 
-    /// <summary>The names and addresses among the alternative names of a certificate.</summary>
+    /// <summary>Returns the DNS names and IP addresses in a certificate's subject alternative names.</summary>
     public static IEnumerable<string> HostsOf(X509Certificate2 certificate) =>
         certificate
             .Extensions.OfType<X509SubjectAlternativeNameExtension>()

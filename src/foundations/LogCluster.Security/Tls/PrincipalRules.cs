@@ -3,7 +3,7 @@ using LogCluster.Networking;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>Turns the subject of a certificate into the name of a user: the first rule that matches all of it counts (KIP-371).</summary>
+/// <summary>Maps a certificate subject to a user name, using the first rule that matches the entire subject (KIP-371).</summary>
 public sealed partial class PrincipalRules
 {
     public const string Key = "ssl.principal.mapping.rules";

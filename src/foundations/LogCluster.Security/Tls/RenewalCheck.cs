@@ -8,8 +8,8 @@ namespace LogCluster.Security.Tls;
 /// skipped, because peers evidently do not require them. Immutable.
 /// </summary>
 /// <param name="Host">The advertised host of the listener; null if it has none.</param>
-/// <param name="ServesNodes">Other nodes, which probably have the same trust store, connect to this listener.</param>
-/// <param name="LogsInToNodes">They also ask this node for its certificate.</param>
+/// <param name="ServesNodes">Whether other nodes, which probably use the same trust store, connect to this listener.</param>
+/// <param name="LogsInToNodes">Whether other nodes require this node's certificate for mTLS.</param>
 public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false, bool LogsInToNodes = false)
 {
     /// <summary>

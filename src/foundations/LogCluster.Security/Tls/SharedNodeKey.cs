@@ -3,11 +3,11 @@ using System.Security.Cryptography.X509Certificates;
 namespace LogCluster.Security.Tls;
 
 /// <summary>
-/// Recognises nodes by the private key that they all share. An authority that also serves others may issue a certificate with any subject
-/// to them, but they cannot finish a handshake with this key. Thread-safe.
+/// Identifies cluster nodes by their shared private key. A shared certificate authority may issue any subject to third parties, but they
+/// cannot complete a handshake with this key. Thread-safe.
 /// </summary>
-/// <param name="ofNodes">Finds the context that has the certificate of the nodes.</param>
-/// <param name="isBetweenNodes">Every peer must be a node; otherwise only one that has the subject of the nodes.</param>
+/// <param name="ofNodes">Returns the TLS context that contains the node certificate.</param>
+/// <param name="isBetweenNodes">Whether every peer must have the key. If false, only peers with the node subject must.</param>
 public sealed class SharedNodeKey(Func<TlsContext> ofNodes, bool isBetweenNodes)
 {
     /// <summary>Returns why a peer's certificate is rejected, as a clause; null if it is accepted.</summary>

@@ -9,8 +9,8 @@ using LogCluster.Security.Settings;
 namespace LogCluster.Security.Tls;
 
 /// <summary>
-/// The certificates and rules for the handshakes of one listener or client. A handshake reads the stores again, once a second at most.
-/// Open connections are not affected, and a store that cannot be used leaves the former one in force. Thread-safe.
+/// The certificates and TLS settings of one listener or client. Handshakes reload the key and trust stores at most once per second. Reloads
+/// do not affect open connections, and an invalid store never replaces the current store. Thread-safe.
 /// </summary>
 public sealed class TlsContext
 {
@@ -57,7 +57,7 @@ public sealed class TlsContext
     /// <summary>Called after each change of the stores, with null if the change was applied, or else the rejection reason.</summary>
     public Action<string?>? Reloaded { get; init; }
 
-    /// <summary>Decides whether changed stores replace those in force.</summary>
+    /// <summary>The validation that reloaded key and trust stores must pass before they replace the current stores.</summary>
     public RenewalCheck Renewal { get; init; } = new();
 
     /// <summary>The shared key that identifies nodes; null if the certificate authority alone vouches for them.</summary>
@@ -65,7 +65,7 @@ public sealed class TlsContext
 
     internal X509Certificate2? Certificate => Refresh().Own?.TargetCertificate;
 
-    /// <summary>When the own certificate, or an intermediate one of its chain, expires; null without a key store.</summary>
+    /// <summary>The earliest expiry time of the local certificate and its intermediate certificates; null without a key store.</summary>
     public DateTimeOffset? ExpiresAt => Refresh().Chain.Min(link => (DateTimeOffset?)link.NotAfter.ToUniversalTime());
 
     public bool HasTrustStore => _material.Trusted is not null;

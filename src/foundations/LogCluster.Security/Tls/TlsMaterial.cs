@@ -4,15 +4,15 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>The opened stores, ready for handshakes. Immutable.</summary>
-/// <param name="Own">Null without a key store.</param>
-/// <param name="Trusted">Null for the authorities of the system.</param>
+/// <summary>The parsed key store and trust store, ready for handshakes. Immutable.</summary>
+/// <param name="Own">The local certificate and its chain; null without a key store.</param>
+/// <param name="Trusted">The trusted certificates; null to use the system trust store.</param>
 internal sealed record TlsMaterial(SslStreamCertificateContext? Own, X509Certificate2Collection? Trusted)
 {
-    /// <summary>The own certificate, followed by its intermediate ones.</summary>
+    /// <summary>The local certificate, followed by its intermediate certificates.</summary>
     public X509Certificate2[] Chain => Own is null ? [] : [Own.TargetCertificate, .. Own.IntermediateCertificates];
 
-    /// <summary>Opens the stores. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>Parses the key store and the trust store. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
     public static TlsMaterial Of(CertificateStores stores)
     {
         var own = stores.OpenOwn();

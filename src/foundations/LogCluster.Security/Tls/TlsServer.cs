@@ -5,7 +5,7 @@ using LogCluster.Security.Settings;
 
 namespace LogCluster.Security.Tls;
 
-/// <summary>The server's side of TLS on one listener, and the users that certificates stand for. Thread-safe.</summary>
+/// <summary>Performs server-side TLS handshakes for one listener, and maps client certificates to principals. Thread-safe.</summary>
 public sealed class TlsServer
 {
     private readonly TlsContext _context;
@@ -13,8 +13,8 @@ public sealed class TlsServer
     private readonly bool _asksForCertificate;
 
     /// <summary>
-    /// Reads whether clients need certificates, and how those name users. Throws <see cref="InvalidDataException"/> with one plain
-    /// sentence.
+    /// Configures client certificate authentication and the principal mapping rules. Throws <see cref="InvalidDataException"/> with one
+    /// plain sentence.
     /// </summary>
     /// <param name="clientAuth">A value of <c>ssl.client.auth</c>; null for none.</param>
     public TlsServer(TlsContext context, SecuritySettings settings, string? clientAuth)
@@ -35,7 +35,8 @@ public sealed class TlsServer
     public Task AcceptAsync(SslStream stream) => _context.AcceptAsync(stream, _asksForCertificate, RequiresCertificate);
 
     /// <summary>
-    /// Returns the user of a certificate, or the anonymous one. Throws <see cref="LoginException"/> if no rule names the user.
+    /// Maps a client certificate to its principal; anonymous without a certificate. Throws <see cref="LoginException"/> if no mapping rule
+    /// matches.
     /// </summary>
     public Principal PrincipalOf(PeerCertificate? certificate) =>
         certificate is null ? Principal.Anonymous : Principal.User(_rules.Apply(DistinguishedName.Of(certificate.Subject)));

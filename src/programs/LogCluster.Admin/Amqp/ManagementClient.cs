@@ -9,8 +9,8 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Amqp;
 
 /// <summary>
-/// Reads and changes the queues and the clients of AMQP. It makes calls of the management API through Kafka's protocol, so it needs neither
-/// that port nor another login. A cluster without AMQP has empty lists. A null virtual host stands for all.
+/// Administers AMQP queues and connections through the management API. Calls use the Kafka protocol, so they require no management port or
+/// separate credentials. Lists are empty without AMQP. A null virtual host selects all virtual hosts.
 /// </summary>
 public sealed class ManagementClient(Cluster cluster)
 {
@@ -40,8 +40,8 @@ public sealed class ManagementClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Where the durable queue with this name is stored: that of the default virtual host, or else the only one. Null if there is none, or
-    /// if the cluster cannot say so at once.
+    /// Finds the topic and group of a durable queue. If several queues have the name, only the default virtual host matches. Returns null
+    /// if none matches or the lookup is unavailable.
     /// </summary>
     public async Task<AmqpQueueStorage?> FindStorageAsync(string name)
     {
@@ -49,13 +49,13 @@ public sealed class ManagementClient(Cluster cluster)
         return (rows is [var only] ? only : rows.Find(row => row.Vhost == DefaultHost)) is { } found ? found with { Name = name } : null;
     }
 
-    /// <summary>Where all durable queues are stored. Empty if the cluster cannot say so at once.</summary>
+    /// <summary>Lists the topic and group of each durable queue; empty if the lookup is currently unavailable.</summary>
     public async Task<List<AmqpQueueStorage>> StorageAsync() => (await StorageWithHiddenAsync()).FindAll(queue => !queue.IsHidden);
 
     /// <summary>Lists the storage of all durable queues, including the hidden queues for the due messages of delayed exchanges.</summary>
     internal Task<List<AmqpQueueStorage>> StorageWithHiddenAsync() => TryListStorageAsync("queue-names");
 
-    /// <summary>Whether the caller has RabbitMQ's tags and permissions, and no other permission. False if the cluster cannot say.</summary>
+    /// <summary>Returns whether the caller is authorized only by RabbitMQ tags and permissions; false if the lookup fails.</summary>
     public async Task<bool> HasOnlyPermissionsAsync()
     {
         try
@@ -71,7 +71,7 @@ public sealed class ManagementClient(Cluster cluster)
     /// <summary>Describes the bindings, alternate exchanges, dead-lettering and policies that no longer work.</summary>
     internal async Task<List<string>> StoppedRoutesAsync() => await ListAsync(row => $"{row}", "stopped-routes").IfAllowedAsync() ?? [];
 
-    /// <summary>Describes the routes that work only as long as a user keeps its grants.</summary>
+    /// <summary>Describes the routes that would stop working if this user lost its permissions.</summary>
     internal async Task<List<string>> RoutesOfAsync(string user) =>
         await ListAsync(row => $"{row}", "users", user, "routes").IfAllowedAsync() ?? [];
 
@@ -92,16 +92,18 @@ public sealed class ManagementClient(Cluster cluster)
             row.Source.Length > 0
         );
 
-    /// <summary>The topics of the queues that may get dead letters. The last queue of a chain has no dead-letter exchange.</summary>
+    /// <summary>
+    /// Lists the topics of queues that can receive dead letters. <c>IsLast</c> marks a queue without its own dead-letter exchange.
+    /// </summary>
     internal Task<List<(string Topic, bool IsLast)>> DeadLetterTopicsAsync() =>
         ListAsync(row => ($"{row["topic"]}", (bool)row["last"]!), "dead-letter-topics");
 
-    /// <summary>The own topics of the queues whose dead letters may reach the queue with this topic.</summary>
+    /// <summary>Lists the topics of the source queues that can dead-letter into the queue stored in <c>topic</c>.</summary>
     internal Task<List<string>> DeadLetterOriginsAsync(string topic) => ListAsync(row => $"{row["topic"]}", "dead-letter-topics", topic);
 
     internal async Task<bool> HasAsync(params string[] path) => await GetAsync(path) is not null;
 
-    /// <summary>Declares a durable queue. An argument that looks like a whole number or a flag becomes one.</summary>
+    /// <summary>Declares a durable queue. Argument values that parse as integers or Booleans are sent with those types.</summary>
     internal Task DeclareAsync(string host, string name, IEnumerable<KeyValuePair<string, string>> arguments) =>
         ChangeAsync("PUT", ["queues", host, name], new() { ["durable"] = true, ["arguments"] = TableOf(arguments, isTyped: true) });
 
@@ -317,7 +319,7 @@ public sealed class ManagementClient(Cluster cluster)
     }
 }
 
-/// <summary>A queue as the management API shows it. A temporary one has neither topic nor group.</summary>
+/// <summary>A queue as reported by the management API. Topic and group are null for a temporary queue.</summary>
 internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, string? Group)
 {
     public required QueueFigures Figures { get; init; }
@@ -333,7 +335,7 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     public required LengthLimit Limit { get; init; }
 
-    /// <summary>The priority of a message without one, if the queue has priorities.</summary>
+    /// <summary>The priority assigned to messages that specify none. It applies only to priority queues.</summary>
     public byte DefaultPriority =>
         Subscription is not null || Arguments.Contains("x-queue-type=quorum", StringComparer.Ordinal) ? JmsFields.DefaultPriority : default;
 
@@ -358,7 +360,7 @@ public sealed record SubscriptionRow(string Topic, string Name, string ClientId,
     public string Kind => (IsShared ? "shared " : "") + (IsDurable ? "durable" : "non-durable");
 }
 
-/// <summary>The most ready messages that a queue keeps, and the most bytes of their bodies. Null is no limit.</summary>
+/// <summary>A queue's maximum number of ready messages and their maximum total body size. Null means unlimited.</summary>
 internal readonly record struct LengthLimit(long? Count, long? Bytes);
 
 /// <summary>The message counts and throughput of a queue. Null is unknown: a queue that is down has no figures.</summary>
@@ -373,7 +375,7 @@ public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consum
     public double? AckRate { get; init; }
 }
 
-/// <summary>A consumer of AMQP with its tag and user, or a member of a share group with its id and client.</summary>
+/// <summary>A queue consumer, identified by consumer tag and user for AMQP, or by member id and client for a share group.</summary>
 public sealed record QueueConsumer(string Id, string Client)
 {
     /// <summary>The AMQP connection name; null for a share group member.</summary>
@@ -384,18 +386,22 @@ public sealed record QueueConsumer(string Id, string Client)
 
     public bool Acknowledges { get; init; } = true;
 
-    /// <summary>The beginning of its JMS selector; null without one.</summary>
+    /// <summary>The consumer's JMS selector, possibly truncated; null if it has no selector.</summary>
     public string? Selector { get; init; }
 }
 
 /// <summary>The topic and the group of a durable queue.</summary>
-/// <param name="HoldsDeadLetters">It is bound behind a dead-letter exchange, and has none itself.</param>
+/// <param name="HoldsDeadLetters">
+/// Whether the queue receives from a dead-letter exchange and has no dead-letter exchange of its own.
+/// </param>
 public sealed record AmqpQueueStorage(string Vhost, string Name, string Topic, string Group, bool HoldsDeadLetters)
 {
     internal bool IsHidden { get; init; }
 }
 
-/// <summary>An exchange of AMQP. Only one that delays has pending messages, and a topic for them.</summary>
+/// <summary>
+/// An AMQP exchange and its bindings. <c>Topic</c> stores the pending messages of a delayed exchange, and is otherwise null.
+/// </summary>
 public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, string? Topic, AmqpBindingRow[] Bindings);
 
 public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments)

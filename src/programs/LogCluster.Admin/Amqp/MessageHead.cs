@@ -31,7 +31,9 @@ public static class MessageHead
         return ObjectOf(route.Concat(properties), DepthMax);
     }
 
-    /// <summary>Returns the properties of a record. Those of a Kafka producer consist of its headers, as text.</summary>
+    /// <summary>
+    /// Returns the AMQP properties of a record. For a record from a Kafka producer, they contain the record headers as text.
+    /// </summary>
     internal static MessageProperties PropertiesOf(IEnumerable<KeyValuePair<string, byte[]?>> headers) =>
         AmqpMessage.TryJoin(headers.FirstOrDefault(header => header.Key == Header).Value, [])?.Properties
         ?? new(

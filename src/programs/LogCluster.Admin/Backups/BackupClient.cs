@@ -5,8 +5,8 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Backups;
 
 /// <summary>
-/// Backups and restores (decision 0027). The brokers do the work; this finds their coordinator and follows it. A description needs DESCRIBE
-/// on the cluster, and all else ALTER. Throws <see cref="AdminException"/>, also on Apache Kafka.
+/// Sends backup and restore requests to the current backup coordinator (decision 0027). Describing requires DESCRIBE on the cluster, and
+/// other calls require ALTER. Throws <see cref="AdminException"/> on failure, or if the cluster runs Apache Kafka.
 /// </summary>
 public sealed class BackupClient(Cluster cluster)
 {
@@ -29,7 +29,7 @@ public sealed class BackupClient(Cluster cluster)
         return status;
     }
 
-    /// <summary>Makes a call, and repeats it through a change of the coordinator. Each call may be repeated without harm.</summary>
+    /// <summary>Calls the backup coordinator, and retries across coordinator failovers. All calls are idempotent.</summary>
     public async Task<BackupResponse> CallAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest? request = null)
         where TRequest : class, IMessage<TRequest>, new()
     {
@@ -50,8 +50,10 @@ public sealed class BackupClient(Cluster cluster)
         }
     }
 
-    /// <summary>Waits for a restore point that has all that is committed now. It fails when a problem has lasted for the timeout.</summary>
-    /// <param name="copyAgain">These topics are copied from their start.</param>
+    /// <summary>
+    /// Requests a restore point with all currently committed data, and waits for it. Fails if a backup problem outlasts the timeout.
+    /// </summary>
+    /// <param name="copyAgain">The topics to copy again from their start.</param>
     public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
     {
         var request = new BackUpNowRequest { Topics = [.. copyAgain] };
@@ -73,7 +75,7 @@ public sealed class BackupClient(Cluster cluster)
     }
 
     /// <summary>Runs a restore to completion, across coordinator failovers. Cancellation stops only the wait.</summary>
-    /// <param name="request">It gets the backup and the time of the preview, so the same restore point is restored.</param>
+    /// <param name="request">The request, which is updated with the preview's backup id and time to select the same restore point.</param>
     public async Task<BackupResponse.RestoreReport> RestoreAsync(
         RestoreRequest request,
         BackupResponse.RestoreReport preview,
@@ -96,7 +98,7 @@ public sealed class BackupClient(Cluster cluster)
         return report;
     }
 
-    /// <summary>The first reason why the backup lacks something, as the end of a sentence; null without one.</summary>
+    /// <summary>Returns the first reason why the backup is incomplete, as a clause; null if there is no problem.</summary>
     public static string? ProblemOf(BackupResponse.BackupStatus status) =>
         status.Address.Length == 0
             ? "it is off"

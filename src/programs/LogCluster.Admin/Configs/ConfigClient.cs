@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Configs;
 
-/// <summary>Reads and changes configuration, on the right broker.</summary>
+/// <summary>Reads and changes resource configurations, and routes each request to a broker that can serve it.</summary>
 public sealed class ConfigClient(Cluster cluster)
 {
     /// <summary>How many topics one DescribeConfigs request asks for.</summary>
@@ -38,7 +38,7 @@ public sealed class ConfigClient(Cluster cluster)
     public static async Task<string?> ReadAsync(BrokerConnection broker, ResourceName resource, string key) =>
         (await ReadAllAsync(broker, resource, key)).Find(config => config.Name == key)?.Value;
 
-    /// <summary>Returns these keys, or all of them. Secret ones have no value.</summary>
+    /// <summary>Reads the given settings of a resource, or all settings if no key is given. Sensitive values are null.</summary>
     public static async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> ReadAllAsync(
         BrokerConnection broker,
         ResourceName resource,
@@ -50,7 +50,7 @@ public sealed class ConfigClient(Cluster cluster)
         return response.Body.Results[0].Configs;
     }
 
-    /// <summary>Returns the values of some keys of many topics, request by request. Omits topics that do not exist.</summary>
+    /// <summary>Reads the given settings of many topics in batched requests. Omits topics that do not exist.</summary>
     public async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
         IEnumerable<string> topics,
         params string[] keys
@@ -73,8 +73,8 @@ public sealed class ConfigClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Returns the users on whose behalf the cluster accesses the topics that exchanges or groups name. Empty without an authorizer, and on
-    /// Kafka.
+    /// Returns the owners of each exchange or group: the users whose permissions its background deliveries use. Empty without an
+    /// authorizer, and on Kafka.
     /// </summary>
     internal async Task<List<(ResourceName Work, List<DescribeConfigsResponse.Ownership> Owners)>> ReadOwnersAsync(
         IEnumerable<ResourceName> resources
@@ -95,7 +95,7 @@ public sealed class ConfigClient(Cluster cluster)
         return owners;
     }
 
-    /// <summary>Asks for these keys of each resource, or for all keys if none is named.</summary>
+    /// <summary>Builds a DescribeConfigs request for the given keys of each resource, or for all keys if none is given.</summary>
     internal static DescribeConfigsRequest Request(IEnumerable<ResourceName> resources, string[] keys)
     {
         var request = new DescribeConfigsRequest();
@@ -111,13 +111,13 @@ public sealed class ConfigClient(Cluster cluster)
         return request;
     }
 
-    /// <summary>Connects to a broker that knows the resource: for a broker that broker itself, and otherwise any.</summary>
+    /// <summary>Connects to the named broker for a broker resource, and to any broker for other resources.</summary>
     public async Task<BrokerConnection> BrokerForAsync(ResourceName resource) =>
         resource.IsBroker && resource.Name.Length > 0
             ? await cluster.ConnectAsync(new NodeId(int.Parse(resource.Name, CultureInfo.InvariantCulture)))
             : await cluster.AnyAsync();
 
-    /// <summary>The value of <c>min.insync.replicas</c> for each topic.</summary>
+    /// <summary>Reads the value of <c>min.insync.replicas</c> for each topic.</summary>
     public async Task<SortedDictionary<string, int>> MinInSyncAsync(IEnumerable<string> topics)
     {
         var minima = new SortedDictionary<string, int>(StringComparer.Ordinal);
@@ -126,7 +126,9 @@ public sealed class ConfigClient(Cluster cluster)
         return minima;
     }
 
-    /// <summary>Describes these keys, or all, with their synonyms and perhaps their meanings (KIP-569).</summary>
+    /// <summary>
+    /// Describes the given settings, or all if no key is given, with their synonyms and optional documentation (KIP-569).
+    /// </summary>
     public async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> DescribeAsync(
         ResourceName name,
         bool withDocumentation,
@@ -153,8 +155,7 @@ public sealed record ConfigChange(string Name, sbyte Operation, string? Value)
 }
 
 /// <summary>
-/// The owner of a configuration: <c>topic/orders</c>, <c>broker/1</c>, or <c>broker</c> for the default of all
-/// brokers.
+/// Identifies a configurable resource: <c>topic/orders</c>, <c>broker/1</c>, or <c>broker</c> for the cluster-wide defaults.
 /// </summary>
 public sealed record ResourceName(sbyte Type, string Name)
 {
@@ -179,7 +180,7 @@ public sealed record ResourceName(sbyte Type, string Name)
 
     public static ResourceName Broker(NodeId id) => new(BrokerType, id.ToString());
 
-    /// <summary>Finds a resource by the word for its kind, such as <c>topic</c>; null for an unknown word.</summary>
+    /// <summary>Creates a resource name from a resource type keyword, such as <c>topic</c>; null for an unknown keyword.</summary>
     public static ResourceName? Find(string kind, string name) =>
         Array.Find(Words, entry => entry.Word == kind).Type is var type and not 0 ? new(type, name) : null;
 

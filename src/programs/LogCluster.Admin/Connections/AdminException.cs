@@ -1,6 +1,6 @@
 namespace LogCluster.Admin.Connections;
 
-/// <summary>A call failed. The message says what happened; the caller adds what its user can do about it.</summary>
+/// <summary>Thrown when an admin operation fails. The message describes the failure, and the caller adds advice for its user.</summary>
 public class AdminException(string message, AdminFault fault = AdminFault.Other) : Exception(message)
 {
     public AdminFault Fault => fault;
@@ -12,7 +12,7 @@ public class AdminException(string message, AdminFault fault = AdminFault.Other)
     public (TopicPartition Partition, long Offset)? NextReadable { get; init; }
 }
 
-/// <summary>The failures that have a remedy of their own.</summary>
+/// <summary>Classifies admin failures so that the CLI and the console can suggest a specific remedy.</summary>
 public enum AdminFault
 {
     Other,
@@ -29,7 +29,7 @@ public enum AdminFault
     /// <summary>The group has active members, but the cluster supports pausing it.</summary>
     GroupNotHeld,
 
-    /// <summary>A group that is to be paused reads a partition that has records and no commit.</summary>
+    /// <summary>The group cannot be paused, because it reads a nonempty partition without a committed offset.</summary>
     PositionUnknown,
 
     /// <summary>A fan-out cannot be completed.</summary>
@@ -39,10 +39,10 @@ public enum AdminFault
     OriginUnknown,
     OriginUnconfirmed,
 
-    /// <summary>Some messages of a queue name no origin, so only a move can send them on.</summary>
+    /// <summary>Some messages in a queue do not name their origin, so they can be moved but not redriven.</summary>
     LettersUnnamed,
 
-    /// <summary>A record for a compacted topic needs a partition, because that of its key is not known.</summary>
+    /// <summary>A record for a compacted topic requires an explicit partition, because its key's partition cannot be determined.</summary>
     KeyPartitionUnknown,
     UserExists,
     UserUnknown,
@@ -53,6 +53,6 @@ public enum AdminFault
     /// <summary>The name matches queues in several virtual hosts, or both a queue and a share group.</summary>
     QueueAmbiguous,
 
-    /// <summary>The input is wrong in any state of the cluster.</summary>
+    /// <summary>The input is invalid regardless of the cluster state.</summary>
     InvalidInput,
 }

@@ -7,13 +7,13 @@ namespace LogCluster.Admin.Connections;
 /// <summary>A connection to one broker, with the API versions that it supports. Thread-safe. Its cluster disposes it.</summary>
 public sealed class BrokerConnection : IDisposable
 {
-    /// <summary>The type of endpoint by which DescribeCluster asks a controller (KIP-919).</summary>
+    /// <summary>The DescribeCluster endpoint type that selects controllers (KIP-919).</summary>
     internal const sbyte ControllerEndpoints = 2;
 
     /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
     private const short ApiVersionsVersion = 3;
 
-    /// <summary>A listener ends the connection of a client without authentication within this time.</summary>
+    /// <summary>The time within which a SASL listener is expected to disconnect an unauthenticated client.</summary>
     private static readonly TimeSpan RefusalTimeMax = TimeSpan.FromSeconds(1);
 
     private readonly ClusterAccess _access;
@@ -48,9 +48,9 @@ public sealed class BrokerConnection : IDisposable
     public bool IsBroken => _client.IsBroken;
 
     /// <summary>
-    /// Connects to a broker, and learns its versions. Throws <see cref="IOException"/> when there is no broker at the address.
+    /// Connects to a broker and requests its API versions. Throws <see cref="IOException"/> when there is no broker at the address.
     /// </summary>
-    /// <param name="broker">The one to which a gateway at this address must lead; null for any.</param>
+    /// <param name="broker">The broker to reach if the address is a gateway; null for any broker.</param>
     public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout, NodeId? broker = null)
     {
         if (timeout < access.Timeout)
@@ -137,7 +137,10 @@ public sealed class BrokerConnection : IDisposable
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> => _client.SendWithoutResponseAsync(request, Negotiate(TRequest.Key, versionMax));
 
-    /// <summary>All features of the broker. <see cref="Versions"/> lacks those that may be at level 0: version 3 cannot say that.</summary>
+    /// <summary>
+    /// Requests all features of the broker. <see cref="Versions"/> omits features with minimum level 0, which ApiVersions v3 cannot
+    /// represent.
+    /// </summary>
     public async Task<ApiVersionsResponse> DescribeFeaturesAsync()
     {
         var request = Introduction(_access.ClientId);
@@ -146,7 +149,7 @@ public sealed class BrokerConnection : IDisposable
         return response.Body;
     }
 
-    /// <summary>Asks the node for the id of its cluster. Null if it does not say, as a controller does only to administrators.</summary>
+    /// <summary>Requests the node's cluster id; null if the node withholds it. Controllers report the id only to administrators.</summary>
     internal async Task<string?> ReadClusterIdAsync()
     {
         if (Supports(ApiKey.Metadata))

@@ -6,22 +6,21 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Connections;
 
 /// <summary>
-/// Connects to a cluster. It opens one connection to each broker when it is first needed, and again after it breaks. The metadata provides
-/// the addresses beyond the bootstrap list. Each new connection must lead to the same cluster. Safe for concurrent use by its owner, which
-/// disposes it.
+/// Manages the connections to a cluster's brokers, opening each on first use and again after a failure. It discovers brokers from the
+/// metadata, and verifies the cluster id of each new connection. Thread-safe; the owner disposes it.
 /// </summary>
-/// <param name="onWait">Learns what a call waits for, if that takes long.</param>
+/// <param name="onWait">Receives a description of what a slow call is waiting for.</param>
 public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null) : IDisposable
 {
-    /// <summary>How long one broker of the bootstrap list may hold up the next.</summary>
+    /// <summary>How long to wait for one bootstrap broker before trying the next.</summary>
     private static readonly TimeSpan BootstrapTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>A broker that takes longer to accept a connection is reported as silent.</summary>
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// How long a read waits for an active controller. Controllers elect a leader within a second or two; a majority that is gone does not
-    /// come back while a caller waits.
+    /// How long a read waits for an active controller. An election takes a second or two, and waiting longer rarely restores a lost
+    /// majority.
     /// </summary>
     private static readonly TimeSpan QuorumTimeout = TimeSpan.FromSeconds(3);
 
@@ -65,8 +64,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     public GapCollector Gaps => _gapsOfCall.Value ?? _gaps;
 
     /// <summary>
-    /// Runs calls, and returns their result with the gaps that they met, and those that the caller had not taken yet. Several such runs at
-    /// once keep their gaps apart.
+    /// Runs calls, and returns their result with the unavailable parts of the cluster (gaps), including gaps not yet reported. Concurrent
+    /// runs collect their gaps separately.
     /// </summary>
     public async Task<(TResult Result, ClusterGaps Gaps)> WithGapsAsync<TResult>(Func<Task<TResult>> calls)
     {
@@ -91,7 +90,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond, and
     /// <see cref="OtherClusterException"/> if it belongs to another cluster.
     /// </summary>
-    /// <param name="broker">The one to which a gateway at this address must lead; null for any.</param>
+    /// <param name="broker">The broker to reach if the address is a gateway; null for any broker.</param>
     public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan timeout, NodeId? broker = null)
     {
         var connection = await BrokerConnection.OpenAsync(access, address, timeout, broker);
@@ -161,8 +160,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>
-    /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to
-    /// repeat. The address of a gateway may itself lead to another one.
+    /// Runs an idempotent call on any broker. If the connection breaks within the timeout, retries on another bootstrap broker. A gateway
+    /// address may itself route the retry to another broker.
     /// </summary>
     public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
     {
@@ -219,8 +218,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>
-    /// Connects to a broker for a change of metadata, which every broker forwards to the active controller. Throws
-    /// <see cref="AdminException"/> when there is none for a while, instead of waiting for a response that cannot come.
+    /// Waits for an active controller, then connects to a broker that forwards metadata changes to it. Throws <see cref="AdminException"/>
+    /// if no controller is elected in time.
     /// </summary>
     public async Task<BrokerConnection> ControllerAsync() =>
         await WaitForControllerAsync()
@@ -251,7 +250,9 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
                 : new AdminException("This cluster does not describe its controllers.")
         );
 
-    /// <summary>Checks whether a controller leads, and notes the gap if none does. A cluster that hides them counts as led.</summary>
+    /// <summary>
+    /// Returns whether there is an active controller, and records a gap if not. Returns true if the quorum is hidden from the caller.
+    /// </summary>
     public async Task<bool> HasControllerAsync()
     {
         try
@@ -265,7 +266,9 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         }
     }
 
-    /// <summary>Returns null, and notes the gap, when the controllers have no leader. Throws if the user may not see them.</summary>
+    /// <summary>
+    /// Describes the controller quorum. Returns null and records a gap if it has no leader. Throws if the user lacks permission.
+    /// </summary>
     public async Task<QuorumInfo?> TryDescribeQuorumAsync()
     {
         if (!(await AnyAsync()).Supports(ApiKey.DescribeQuorum))
@@ -328,7 +331,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access, any, silent, fault);
     }
 
-    /// <summary>Finds the unfenced brokers that do not respond, and notes them as a gap.</summary>
+    /// <summary>Returns the ids of unfenced brokers that do not respond, and records them in <c>Gaps</c>.</summary>
     public async Task<IReadOnlySet<int>> FindSilentAsync()
     {
         var silent = await FindSilentAsync((_brokers ??= await DescribeAsync([])).Brokers.Values);
@@ -387,7 +390,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>Describes one topic, or throws with the reason.</summary>
-    /// <param name="expectedId">The id that a preview has shown. A topic that was replaced since then is refused.</param>
+    /// <param name="expectedId">The topic id shown in a preview. The call fails if the topic has since been recreated.</param>
     public async Task<TopicInfo> RequireTopicAsync(string name, string? expectedId = null)
     {
         var topic = (await DescribeAsync([name])).Require(name);
@@ -396,7 +399,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             : throw new AdminException($"Topic {name} was recreated since the preview: it has another id.");
     }
 
-    /// <summary>Returns the last known description, and requests a new one only if a topic is missing.</summary>
+    /// <summary>Returns the cached metadata, refreshing it only if a requested topic is missing.</summary>
     public async Task<ClusterMetadata> DescribeCachedAsync(IReadOnlyCollection<string> topics) =>
         _topics is { } known && topics.All(known.Topics.ContainsKey) ? known : await DescribeAsync(topics);
 
@@ -416,15 +419,17 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 }
 
-/// <summary>Thrown when an address leads to a node of another cluster. That node got no request but the one for its id.</summary>
+/// <summary>
+/// Thrown when an address belongs to a node of another cluster. The mismatch is detected before any admin request is sent.
+/// </summary>
 public sealed class OtherClusterException(PeerAddress address, string clusterId, string expectedId)
     : IOException($"{address} belongs to cluster {clusterId}, and not to {expectedId}.")
 {
     public string ClusterId => clusterId;
 }
 
-/// <summary>Thrown when no broker of the bootstrap list responds. That may change within seconds.</summary>
-/// <param name="faults">One for each address.</param>
+/// <summary>Thrown when no bootstrap broker responds. The failure may be transient.</summary>
+/// <param name="faults">The connection error for each address.</param>
 public sealed class NoBrokerException(IReadOnlyList<IOException> faults, AdminFault kind = AdminFault.Other)
     : AdminException(
         (faults.All(fault => fault is LoginException) ? "" : "No broker responds: ")
@@ -432,10 +437,14 @@ public sealed class NoBrokerException(IReadOnlyList<IOException> faults, AdminFa
         kind
     )
 {
-    /// <summary>True if the brokers respond, but the handshake or the login failed. Other clients may well get in.</summary>
+    /// <summary>
+    /// Whether a broker responded, but the handshake or authentication failed. Other clients may still be able to connect.
+    /// </summary>
     public bool IsLoginRefused { get; } = faults.Any(fault => fault is LoginException);
 
-    /// <summary>True if no address exists or nothing listens there. After any other fault the brokers may well run.</summary>
+    /// <summary>
+    /// Whether every address failed to resolve or refused the connection. With other errors, the brokers may still be running.
+    /// </summary>
     public bool HasNoListener { get; } =
         faults.All(fault =>
             fault.InnerException

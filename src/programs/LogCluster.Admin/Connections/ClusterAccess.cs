@@ -2,10 +2,10 @@ using LogCluster.Networking;
 
 namespace LogCluster.Admin.Connections;
 
-/// <summary>How a client reaches a cluster. Immutable.</summary>
+/// <summary>The settings for connecting to a cluster. Immutable.</summary>
 /// <param name="ClientId">The name of the program in requests.</param>
 /// <param name="Bootstrap">The brokers to connect to first.</param>
-/// <param name="Timeout">For one request, and for its retries together.</param>
+/// <param name="Timeout">The timeout for one request, including its retries.</param>
 public sealed record ClusterAccess(
     INetwork Network,
     TimeProvider Time,
@@ -17,7 +17,7 @@ public sealed record ClusterAccess(
     /// <summary>Opens every connection; by default without TLS and authentication.</summary>
     public IDialer Dialer { get; init; } = Network;
 
-    /// <summary>The id that every node must report; null takes that of the first node that responds.</summary>
+    /// <summary>The cluster id that every node must report; null to use the id of the first node that responds.</summary>
     public string? ClusterId { get; init; }
 
     /// <summary>
@@ -33,8 +33,8 @@ public sealed record ClusterAccess(
     public Func<RegistryCall, Task<RegistryReply>>? Registry { get; init; }
 
     /// <summary>
-    /// Looks a host up within <see cref="Timeout"/>; false if it has no address. A short timeout for a node must begin after this, or a
-    /// slow name server would make the node look dead.
+    /// Resolves a host name within <see cref="Timeout"/>; false if it has no address. Call this before starting a short connection timeout,
+    /// so that slow DNS does not look like a node failure.
     /// </summary>
     internal async Task<bool> ResolveAsync(PeerAddress address)
     {

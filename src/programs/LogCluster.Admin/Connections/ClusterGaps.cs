@@ -23,10 +23,10 @@ public sealed record ClusterGaps(
 /// <summary>A group without a coordinator. Its offsets come from a replica, which may lack the last commits.</summary>
 public sealed record GroupReadFromReplica(string Group, NodeId Replica, NoCoordinatorException Cause);
 
-/// <summary>Something that a partition of an internal topic stores, while no leader of that partition serves it.</summary>
+/// <summary>Identifies state that is unavailable because no leader serves the internal topic partition that stores it.</summary>
 public sealed record OfflineState(OfflineKind Kind, string Name);
 
-/// <summary>The kind of an <see cref="OfflineState"/>, which gives its name a meaning.</summary>
+/// <summary>The kind of resource that the name in an <see cref="OfflineState"/> refers to.</summary>
 public enum OfflineKind
 {
     /// <summary>All groups of the named partition.</summary>
@@ -48,7 +48,9 @@ public enum OfflineKind
     UnservedGroup,
 }
 
-/// <summary>Collects the gaps that the calls of one client meet, until a report or the caller takes them. Thread-safe.</summary>
+/// <summary>
+/// Collects the unavailable parts of the cluster (gaps) that a client's calls encounter, until they are reported. Thread-safe.
+/// </summary>
 public sealed class GapCollector
 {
     private readonly SortedSet<int> _brokers = [];
@@ -74,7 +76,9 @@ public sealed class GapCollector
     /// <summary>A broker that runs, but is unreachable at its advertised address.</summary>
     public WrongAdvertisedAddress? WrongAddress { get; set; }
 
-    /// <summary>Brokers that this client cannot reach, although the controller hears from them; null until a check has asked.</summary>
+    /// <summary>
+    /// The brokers that this client cannot reach but that still contact the controller; null until a health check determines them.
+    /// </summary>
     public IReadOnlySet<int>? RunningElsewhere { get; set; }
 
     public void AddBroker(int id)
@@ -114,7 +118,7 @@ public sealed class GapCollector
         }
     }
 
-    /// <summary>Returns the gaps and forgets them.</summary>
+    /// <summary>Returns the collected gaps and resets the collector.</summary>
     public ClusterGaps Take()
     {
         lock (_brokers)

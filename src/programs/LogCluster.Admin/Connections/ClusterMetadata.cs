@@ -63,7 +63,7 @@ public sealed class ClusterMetadata
     }
 }
 
-/// <summary>The cluster does not describe a topic, probably because its name is mistyped.</summary>
+/// <summary>Thrown when a topic's metadata is unavailable, usually because its name is mistyped.</summary>
 public sealed class UnusableTopicException(string message, string topic) : AdminException(message)
 {
     public string Topic => topic;
@@ -118,7 +118,7 @@ public sealed record PartitionInfo(
     /// <summary>True when the controller knows no replica to be complete, and waits for all of them to compare their logs.</summary>
     public bool IsInDoubt => Leader == NodeId.None && InSync.Count == 0 && EligibleLeaders is [] && LastKnownEligible is [];
 
-    /// <summary>The number of in-sync replicas that are left. The controller may not know yet that a broker is silent.</summary>
+    /// <summary>Counts the in-sync replicas, excluding unresponsive brokers that the controller may not have detected yet.</summary>
     public int InSyncWithout(IReadOnlySet<int> silent) => InSync.Count(id => !silent.Contains(id));
 
     /// <summary>True when the partition cannot serve producers and consumers.</summary>

@@ -123,7 +123,9 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return (found.ErrorCode, new NodeId(found.NodeId));
     }
 
-    /// <summary>True if the partition of a group has no leader, so that a display need not wait for its coordinator.</summary>
+    /// <summary>
+    /// Returns whether a group's coordinator partition has no leader, so that callers can skip waiting for the coordinator.
+    /// </summary>
     public async Task<bool> IsOfflineAsync(string group)
     {
         var (error, _) = await cluster.CallAnyAsync(any => FindAsync(any, CoordinatorKind.Group, group));
@@ -158,8 +160,8 @@ public sealed class CoordinatorCalls(Cluster cluster)
     }
 
     /// <summary>
-    /// Calls each coordinator once for all its groups, and returns the results by group. It does not retry: the caller asks for missing
-    /// groups one by one, which follows a coordinator that moves and explains one that is lost.
+    /// Calls each coordinator once for all its groups, and returns the results by group. It does not retry. Request missing groups
+    /// individually, which handles coordinator failover and explains an unavailable coordinator.
     /// </summary>
     public async Task<Dictionary<string, T>> TryForEachAsync<T>(
         IEnumerable<string> groups,
@@ -205,7 +207,9 @@ public sealed class CoordinatorCalls(Cluster cluster)
     }
 }
 
-/// <summary>Groups or transactions, with their internal topic. The leader of a partition of it is the coordinator of its keys.</summary>
+/// <summary>
+/// The coordinator type (group or transaction) and its internal topic. Each partition's leader coordinates the keys stored there.
+/// </summary>
 public sealed record CoordinatorKind(sbyte KeyType, string Noun, string Topic)
 {
     public const string GroupTopic = "__consumer_offsets";

@@ -19,7 +19,7 @@ public static class ErrorNames
                 or ErrorCode.ClusterAuthorizationFailed
                 or ErrorCode.TransactionalIdAuthorizationFailed;
 
-    /// <summary>The broker's own message, or else an explanation of the code.</summary>
+    /// <summary>Formats an error for display: the broker's message or a default explanation, followed by the error name.</summary>
     public static string Describe(this ErrorCode code, string? message = null) =>
         !string.IsNullOrEmpty(message) && !code.IsDenial() ? $"{message.TrimEnd('.')} ({code.Name()})" : $"{Meaning(code)} ({code.Name()})";
 
@@ -30,7 +30,9 @@ public static class ErrorNames
             throw new AdminException($"{subject}: {code.Describe(message)}.") { Error = code };
     }
 
-    /// <summary>The result of a call, or null if the ACLs deny it. Someone on call may describe everything, but read no records.</summary>
+    /// <summary>
+    /// Awaits a call, and returns null if authorization fails. For example, an on-call user may describe resources but not read records.
+    /// </summary>
     internal static async Task<T?> IfAllowedAsync<T>(this Task<T> call)
         where T : class
     {

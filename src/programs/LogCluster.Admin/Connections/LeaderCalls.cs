@@ -22,7 +22,9 @@ public sealed class LeaderCalls(Cluster cluster)
         throw new AdminException($"{left[0].Partition}: {left[0].Error.Describe()}.");
     }
 
-    /// <summary>Calls the leaders of partitions, and returns those where that did not succeed within <paramref name="timeout"/>.</summary>
+    /// <summary>
+    /// Calls the partition leaders with retries, and returns the partitions that still fail after <paramref name="timeout"/>.
+    /// </summary>
     public async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TryForEachAsync(
         IReadOnlyCollection<TopicPartition> partitions,
         Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call,
@@ -75,7 +77,8 @@ public sealed class LeaderCalls(Cluster cluster)
         cluster.Gaps.WrongAddress is not null && failed.Any(entry => entry.Error == ErrorCode.NetworkException);
 
     /// <summary>
-    /// Omits partitions whose leader does not respond and cannot be replaced, and notes the gap. All others are worth waiting for.
+    /// Returns the partitions that are worth retrying. Omits those whose leader is unresponsive and cannot be replaced, and records the
+    /// gap.
     /// </summary>
     public async Task<List<TopicPartition>> WithoutLostAsync(List<TopicPartition> partitions)
     {

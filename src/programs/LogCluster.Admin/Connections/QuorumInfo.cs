@@ -23,8 +23,8 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
             .Concat(Partition.Observers.OrderBy(replica => replica.ReplicaId).Select(replica => (replica, false)));
 
     /// <summary>
-    /// The time since a node last fetched the metadata log, in seconds; null if it never did. By the clock of the leader, which counts as
-    /// having fetched just now.
+    /// Returns the seconds since a node last fetched the metadata log; null if it never did. The current time is the leader's own fetch
+    /// timestamp.
     /// </summary>
     public double? SecondsSinceFetch(int node)
     {
@@ -36,7 +36,7 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
             : null;
     }
 
-    /// <summary>The number of metadata records that a replica lacks of the leader's log; null if its end is unknown.</summary>
+    /// <summary>Returns how many metadata records a replica is behind the leader; null if its log end offset is unknown.</summary>
     public long? LagOf(DescribeQuorumResponse.ReplicaState replica) =>
         Partition.CurrentVoters.Find(voter => voter.ReplicaId == Partition.LeaderId) is { } leader && replica.LogEndOffset >= 0
             ? Math.Max(0, leader.LogEndOffset - replica.LogEndOffset)

@@ -3,17 +3,19 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Admin.Connections;
 
 /// <summary>
-/// Limits how fast several clients together read records, and how many each holds, so that they can run beside a broker. Thread-safe.
+/// Limits the combined read throughput and per-client buffering of admin clients that run alongside a broker. Thread-safe.
 /// </summary>
 public sealed class ReadThrottle(long bytesPerSecond, TimeProvider time)
 {
     /// <summary>The most bytes of one fetch response. A single batch may be larger.</summary>
     internal const int ResponseBytesMax = 1 << 20;
 
-    /// <summary>The most decompressed bytes that a reader keeps; it fetches the rest again. A single record may be larger.</summary>
+    /// <summary>
+    /// The maximum decompressed bytes that a reader buffers; excess records are fetched again later. A single record may be larger.
+    /// </summary>
     internal const int KeptBytesMax = 4 << 20;
 
-    /// <summary>Decoding a record costs about as much as copying this many bytes.</summary>
+    /// <summary>The bytes charged per record to account for the cost of decoding it.</summary>
     internal const int RecordOverheadBytes = 100;
 
     private readonly AsyncLock _turn = new();
@@ -21,10 +23,10 @@ public sealed class ReadThrottle(long bytesPerSecond, TimeProvider time)
     private TimeSpan _paidUntil;
 
     /// <summary>
-    /// Runs decodings one at a time, each after the throttle delay of the previous decoding. A small response may hold a huge record, so
+    /// Decodes responses one at a time, waiting between them to enforce the throughput limit. A small response may hold a huge record, so
     /// many at once could exhaust the memory.
     /// </summary>
-    /// <param name="decode">Returns the bytes that it has worked through.</param>
+    /// <param name="decode">Decodes one response, and returns the number of bytes processed.</param>
     internal async Task RunAsync(Func<long> decode, CancellationToken cancellation)
     {
         using var turn = await _turn.AcquireAsync();

@@ -2,7 +2,7 @@ using LogCluster.Core.Waiting;
 
 namespace LogCluster.Admin.Connections;
 
-/// <summary>Waits between retries, longer each time, until the time for all of them is over. Create one for each operation.</summary>
+/// <summary>Provides increasing retry backoff within an overall timeout. Create one instance per operation.</summary>
 public sealed class RetryDelay(TimeProvider time, TimeSpan timeout)
 {
     private static readonly Backoff Backoff = Backoff.FromMs(20, 1_000);

@@ -1,14 +1,14 @@
 namespace LogCluster.Admin.Connections;
 
-/// <summary>Reports what a caller waits for, if that takes longer than a second, and each thing only once. Thread-safe.</summary>
-/// <param name="output">Null for a caller that must stay silent.</param>
+/// <summary>Notifies the user of waits longer than a second, reporting each cause only once. Thread-safe.</summary>
+/// <param name="output">Receives the notices; null to suppress them.</param>
 public sealed class WaitNotices(Action<string>? output, TimeProvider time)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private readonly HashSet<string> _said = new(StringComparer.Ordinal);
 
-    /// <summary>Begins a wait, which the user hears of if it takes long. Disposing the result ends it.</summary>
+    /// <summary>Starts tracking a wait, and notifies the user if it lasts long. Dispose the result when the wait is over.</summary>
     /// <param name="describe">Completes the sentence "Waiting for ..."; null while there is nothing to say.</param>
     public IDisposable Begin(Func<Task<string?>> describe)
     {

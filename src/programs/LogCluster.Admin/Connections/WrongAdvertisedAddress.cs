@@ -4,11 +4,10 @@ using LogCluster.Protocol;
 namespace LogCluster.Admin.Connections;
 
 /// <summary>
-/// A broker tells clients an address that leads to another cluster, or that leads nowhere although the broker responds here:
-/// <c>advertised.listeners</c> is wrong.
+/// Describes a wrong <c>advertised.listeners</c> address: it belongs to another cluster, or is unreachable although the broker is running.
 /// </summary>
-/// <param name="RespondsAt">The address of the broker that has named the advertised one.</param>
-/// <param name="Resolves">The advertised host has an address.</param>
+/// <param name="RespondsAt">The address of the broker that reported the advertised address.</param>
+/// <param name="Resolves">Whether the advertised host name resolves.</param>
 public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, PeerAddress Advertised, bool Resolves)
 {
     private const sbyte BrokerResource = 4;
@@ -26,8 +25,8 @@ public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, 
                 + $"which {(Resolves ? "does not respond" : "does not resolve")}";
 
     /// <summary>
-    /// Checks whether the address of a silent broker leads to another cluster, or the broker is the very one behind
-    /// <paramref name="connection"/>; null if neither is so.
+    /// Detects whether an unreachable broker advertises a wrong address. Returns null unless the address belongs to another cluster, or
+    /// <paramref name="connection"/> already reaches that broker.
     /// </summary>
     /// <param name="fault">Why the connection to the advertised address failed.</param>
     public static async Task<WrongAdvertisedAddress?> FindAsync(

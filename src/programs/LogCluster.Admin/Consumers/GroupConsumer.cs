@@ -24,7 +24,10 @@ public sealed class GroupConsumer(
     private readonly SortedDictionary<TopicPartition, GroupOffset> _processed = [];
     private ConsumedRecord? _current;
 
-    /// <summary>Reads the assigned partitions, to their ends unless it is endless. Disposing the enumerator leaves the group.</summary>
+    /// <summary>
+    /// Reads the assigned partitions up to their end offsets, or indefinitely if <c>isEndless</c> is set. Disposing the enumerator leaves
+    /// the group.
+    /// </summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
         try

@@ -26,7 +26,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
     /// <summary>The partitions of this member in the current generation.</summary>
     public IReadOnlyList<TopicPartition> Assignment { get; private set; } = [];
 
-    /// <summary>Completes when all members have joined the generation.</summary>
+    /// <summary>Joins the group, and waits until all members have joined the new generation.</summary>
     public async Task JoinAsync()
     {
         var delay = new RetryDelay(admin.Cluster.Time, admin.Cluster.Timeout);

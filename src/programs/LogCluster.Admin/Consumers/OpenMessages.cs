@@ -9,8 +9,8 @@ using LogCluster.Rules.Selectors;
 namespace LogCluster.Admin.Consumers;
 
 /// <summary>
-/// The messages of a queue that are ready or unacknowledged at one moment. It reads them from the log, so it takes none away and marks none
-/// as redelivered. Read them once.
+/// A snapshot of a queue's ready and unacknowledged messages. They are read from the log, so none is consumed or marked as redelivered.
+/// Enumerate it only once.
 /// </summary>
 public sealed class OpenMessages
 {
@@ -78,7 +78,7 @@ public sealed class OpenMessages
     /// Throws <see cref="AdminException"/> unless the acknowledged messages are known. Call it before an operation that must not repeat
     /// them.
     /// </summary>
-    /// <param name="work">Begins a sentence.</param>
+    /// <param name="work">The name of the operation, capitalized for the error message.</param>
     internal OpenMessages RequireExact(string queue, string work)
     {
         // A peek omits expired messages, which the work would discard without their dead letters.

@@ -35,7 +35,9 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
         return settings?.Exists(setting => setting.ConfigSource == GroupConfigSource) == true;
     }
 
-    /// <summary>Sets the start offsets in the topics that are new to the group, unless it has members.</summary>
+    /// <summary>
+    /// Initializes the group's start offsets for topics that it has not read before. Does nothing if the group has members.
+    /// </summary>
     public async Task StartAtAsync(OffsetPosition start)
     {
         var (queues, metadata) = (new QueueClient(_cluster), await _cluster.DescribeAsync(topics));

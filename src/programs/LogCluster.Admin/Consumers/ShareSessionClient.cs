@@ -5,7 +5,7 @@ using LogCluster.Records;
 
 namespace LogCluster.Admin.Consumers;
 
-/// <summary>The share session of one member with one leader, and the offsets that the member holds there.</summary>
+/// <summary>Manages one member's share session with a leader, and tracks the offsets acquired in that session.</summary>
 internal sealed class ShareSessionClient(Cluster cluster, NodeId leader, string group, string memberId)
 {
     private const int WaitMs = 500;

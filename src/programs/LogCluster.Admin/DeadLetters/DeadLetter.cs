@@ -32,16 +32,19 @@ public sealed record DeadLetter(
     internal bool MayBeIncomplete =>
         Writer == DeadLetterFormat.Kafka && this is { Topic: not null, Partition: not null, Offset: not null } && !OwnHeaders.Any();
 
-    /// <summary>Whether the dead letter lacks key and value, and only says where its record is.</summary>
+    /// <summary>Whether the dead letter only references the original record, without a copy of its key and value.</summary>
     public bool IsPointer => MayBeIncomplete && !IsRestored && Record is { Key: null, Value: null };
 
-    /// <summary>Key, value and headers were read from the origin.</summary>
+    /// <summary>Whether the key, value and headers were restored from the original record.</summary>
     public bool IsRestored { get; init; }
 
     /// <summary>Whether the origin is known only from headers that an AMQP publisher set.</summary>
     internal bool IsOriginFromPublisher { get; private init; }
 
-    /// <summary>Whether a redrive sends this one of the <see cref="OwnHeaders"/>. The record has already waited for its delay.</summary>
+    /// <summary>
+    /// Returns whether a redrive copies a header from <see cref="OwnHeaders"/>. Timing headers are dropped, because the delay has already
+    /// elapsed.
+    /// </summary>
     internal static bool IsRedriven(string header) => header != QueueHeaders.RedriveOf && !QueueHeaders.IsTiming(header);
 
     /// <summary>Returns whether the absolute expiry time of an AMQP 1.0 message has passed. A redrive must not change that time.</summary>
@@ -80,8 +83,8 @@ public sealed record DeadLetter(
             : this;
 }
 
-/// <summary>Selects dead letters. Null matches all.</summary>
-/// <param name="Reason">A part of the reason or the message, in any case.</param>
+/// <summary>A filter for dead letters. A null field matches any value.</summary>
+/// <param name="Reason">A case-insensitive substring of the failure reason or message.</param>
 public sealed record DeadLetterFilter(string? Topic = null, string? Group = null, string? Reason = null)
 {
     public bool Matches(DeadLetter letter) =>

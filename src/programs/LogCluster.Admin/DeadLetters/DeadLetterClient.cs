@@ -9,7 +9,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.DeadLetters;
 
-/// <summary>Finds and reads dead letters, those of share groups (KIP-1191) and those of frameworks.</summary>
+/// <summary>Finds and reads dead letters written by share groups (KIP-1191) or client frameworks.</summary>
 public sealed partial class DeadLetterClient(AdminClient admin)
 {
     public const string EnableKey = "errors.deadletterqueue.group.enable";
@@ -21,7 +21,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     internal const long ClockSlackMs = 60_000;
 
     /// <summary>
-    /// The topics that take the dead letters of any queue or exchange, or have a name that frameworks use for theirs.
+    /// Lists the dead-letter topics: those configured for a queue or exchange, and those that follow a framework's naming convention.
     /// </summary>
     public async Task<List<string>> FindTopicsAsync()
     {
@@ -38,7 +38,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>Reads the selected dead letters in the order of each partition, and says which a redrive has sent back.</summary>
+    /// <summary>Reads the selected dead letters in offset order per partition, each with whether it has been redriven.</summary>
     public async IAsyncEnumerable<(DeadLetter Letter, bool IsRedriven)> ReadAsync(
         DeadLetterQuery query,
         [EnumeratorCancellation] CancellationToken cancellation
@@ -66,7 +66,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return (count, true);
     }
 
-    /// <summary>Counts by origin, group and reason, the largest first.</summary>
+    /// <summary>Counts dead letters by origin, group and reason, in descending order of count.</summary>
     public async Task<List<DeadLetterCount>> CountAsync(DeadLetterQuery query, CancellationToken cancellation)
     {
         var counts = new Dictionary<DeadLetterFilter, DeadLetterCount>();
@@ -90,7 +90,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return [.. counts.Values.OrderByDescending(count => count.Count)];
     }
 
-    /// <summary>Completes Kafka's dead letters from their origins, as far as those still have the records.</summary>
+    /// <summary>Restores the content of Kafka-format dead letters from the original records, where those still exist.</summary>
     public async Task<List<DeadLetter>> RestoreAsync(IReadOnlyList<DeadLetter> letters, CancellationToken cancellation)
     {
         var originals = new Dictionary<(string?, int?, long?), (ConsumedRecord? Record, Uuid TopicId)>();
@@ -146,7 +146,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     private static partial Regex UsualName();
 }
 
-/// <summary>Some of the dead letters of a topic. Null means all partitions, their start, or their end.</summary>
+/// <summary>Selects dead letters in a topic. By default, it covers all partitions from start to end.</summary>
 public sealed record DeadLetterQuery(
     string Topic,
     DeadLetterFilter Filter,
@@ -162,7 +162,9 @@ public sealed record DeadLetterQuery(
 
     private bool IsFromStart => From is null or OffsetPosition.Earliest;
 
-    /// <summary>The letters among the records that match the filter, and that their queue has not acknowledged.</summary>
+    /// <summary>
+    /// Converts records to dead letters, and returns those that match the filter and are still unacknowledged in their queue.
+    /// </summary>
     internal async Task<IAsyncEnumerable<DeadLetter>> SelectAsync(AdminClient admin, IAsyncEnumerable<ConsumedRecord> records)
     {
         var isOfQueue = await IsOfQueueAsync(admin);
@@ -201,12 +203,12 @@ public sealed record DeadLetterQuery(
         (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic);
 }
 
-/// <summary>The dead letters of one origin, group and reason, with the timestamps of the first and the last.</summary>
+/// <summary>The dead letter counts for one origin, group and reason, with the first and last timestamps.</summary>
 public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Redriven, long FirstMs, long LastMs)
 {
     public long Waiting => Count - Redriven;
 
-    /// <summary>The waiting letters whose origin only their publisher states.</summary>
+    /// <summary>The number of waiting dead letters whose origin is known only from headers that the publisher set.</summary>
     internal long Unverified { get; init; }
 
     /// <summary>The waiting letters whose AMQP 1.0 absolute expiry time has passed.</summary>

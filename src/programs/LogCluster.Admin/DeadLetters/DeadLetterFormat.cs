@@ -5,9 +5,9 @@ using LogCluster.Admin.Logs;
 namespace LogCluster.Admin.DeadLetters;
 
 /// <summary>
-/// The headers with which one writer describes a dead letter. Each property lists names with spaces; the first one found counts.
+/// The dead-letter header names of one broker or framework. Each property lists space-separated alternatives, and the first match is used.
 /// </summary>
-/// <param name="Bookkeeping">The headers that a redrive removes, so that attempts count from the start. A star matches any end.</param>
+/// <param name="Bookkeeping">The headers that a redrive removes to reset the attempt count. A trailing * matches any suffix.</param>
 internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
 {
     public const string Kafka = "Kafka";
@@ -109,8 +109,8 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
     private bool IsOfBroker { get; init; }
 
     /// <summary>
-    /// Reads a dead letter; null if no known writer has written it. A broker puts its headers behind those of the producer, so of the
-    /// brokers' formats the last one counts.
+    /// Parses a dead letter in any known format; null if none matches. If several broker formats match, the last header wins, because
+    /// brokers append their headers after the producer's.
     /// </summary>
     public static DeadLetter? ReadAny(ConsumedRecord record) =>
         record
@@ -128,7 +128,7 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             .Split(' ')
             .Any(name => name is [.. var prefix, '*'] ? header.StartsWith(prefix, StringComparison.Ordinal) : header == name);
 
-    /// <summary>Reads the headers of a dead letter; null if another writer has written it.</summary>
+    /// <summary>Parses a record's dead-letter headers; null if they are not in this format.</summary>
     private DeadLetter? Read(ConsumedRecord record)
     {
         // Wolverine writes an address such as kafka://topic/orders.

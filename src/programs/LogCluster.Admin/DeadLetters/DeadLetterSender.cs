@@ -5,8 +5,8 @@ using LogCluster.Records;
 namespace LogCluster.Admin.DeadLetters;
 
 /// <summary>
-/// Writes the records of dead letters to their targets, in order. It halves a refused batch until the records at fault stand alone, so they
-/// stop no others. Used by one caller at a time, which disposes it.
+/// Writes dead letters to their target topics in order. A rejected batch is bisected, so that invalid records do not block the others. Not
+/// thread-safe; the caller disposes it.
 /// </summary>
 internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
 {
@@ -18,10 +18,13 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
     private readonly Dictionary<string, KeyPlacement> _placements = new(StringComparer.Ordinal);
     private ProducerIdentity? _identity;
 
-    /// <summary>Chooses the partition for records without a key.</summary>
+    /// <summary>A counter that selects the partition for records without a key.</summary>
     private int _callCount;
 
-    /// <summary>Returns the letters that their targets refuse. Throws <see cref="AdminException"/> for any other failure.</summary>
+    /// <summary>
+    /// Sends dead letters to their target topics, and returns those that were rejected. Throws <see cref="AdminException"/> for any other
+    /// failure.
+    /// </summary>
     public async Task<List<RefusedLetter>> SendAsync(List<DeadLetter> letters, Func<DeadLetter, string> targetOf)
     {
         _identity ??= await ProducerIdentity.RequestAsync(cluster);
@@ -76,8 +79,8 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
     }
 
     /// <summary>
-    /// Sends a letter that is too large with gzip, which makes random data grow and misses repetitions that lie far apart.
-    /// We try zstd last, because some consumers cannot read it.
+    /// Retries an oversized dead letter uncompressed and then with zstd, because gzip enlarges random data and misses distant repetitions.
+    /// The zstd codec comes last because some consumers cannot read it.
     /// </summary>
     private async Task<bool> TryOtherCodecsAsync(TopicPartition partition, DeadLetter letter) =>
         await TrySendAsync(partition, letter, CompressionCodec.None) || await TrySendAsync(partition, letter, CompressionCodec.Zstd);
@@ -121,5 +124,5 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
         _producers.TryGetValue(partition, out var known) ? known : _producers[partition] = new(cluster, partition, Settings, _identity);
 }
 
-/// <summary>The place of a dead letter, and the sentence with which its target refuses it.</summary>
+/// <summary>The partition and offset of a dead letter that its target rejected, with the error message.</summary>
 internal sealed record RefusedLetter(TopicPartition Partition, long Offset, string Reason);

@@ -5,8 +5,8 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.DeadLetters;
 
 /// <summary>
-/// Remembers which dead letters of a topic were sent back. It lives in the metadata of a group's offsets, so any cluster can hold it, and
-/// it expires with them (<c>offsets.retention.minutes</c>). Not thread-safe.
+/// Tracks which dead letters of a topic have been redriven. The ledger is stored in a group's offset metadata, which any cluster supports,
+/// and expires after <c>offsets.retention.minutes</c>. Not thread-safe.
 /// </summary>
 internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>> runs)
 {
@@ -31,7 +31,7 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
 
     public bool Covers(DeadLetter letter) => runs.GetValueOrDefault(letter.Record.Partition, []).Exists(run => run.Covers(letter));
 
-    /// <summary>Drops the parts of runs whose letters the log no longer has.</summary>
+    /// <summary>Removes the tracked offset ranges below a partition's log start offset.</summary>
     public void ForgetBelow(TopicPartition partition, long logStartOffset) =>
         runs[partition] = [
             .. runs.GetValueOrDefault(partition, [])
@@ -39,11 +39,11 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
                 .Select(run => run with { From = Math.Max(run.From, logStartOffset) }),
         ];
 
-    /// <summary>Whether the runs of a partition are so scattered that no more should be added.</summary>
+    /// <summary>Returns whether a partition's ledger entries are close to the offset metadata size limit.</summary>
     public bool IsCrowded(TopicPartition partition) =>
         RedriveRuns.Encode(runs.GetValueOrDefault(partition, [])).Length > RedriveRuns.CrowdedLength;
 
-    /// <summary>Notes a chunk before it is sent, and returns the offset to commit.</summary>
+    /// <summary>Records that a chunk of dead letters is about to be sent. Returns the offset and metadata to commit.</summary>
     public GroupOffset Begin(TopicPartition partition, RedriveRun run)
     {
         var list = runs[partition] = runs.GetValueOrDefault(partition, []);
@@ -67,8 +67,8 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
         return new(run.SentEnd, -1, RedriveRuns.Encode(list));
     }
 
-    /// <summary>Adds a run that is sent, drops those that it makes redundant, and returns the offset to commit.</summary>
-    /// <param name="refused">The ascending offsets within the run whose letters stay open.</param>
+    /// <summary>Records an offset range as redriven, removes redundant entries, and returns the offset and metadata to commit.</summary>
+    /// <param name="refused">The offsets of the rejected dead letters in the range, ascending. They remain pending.</param>
     public GroupOffset Complete(TopicPartition partition, RedriveRun run, IEnumerable<long> refused)
     {
         var list = runs[partition];
@@ -102,11 +102,11 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
     }
 }
 
-/// <summary>The dead letters that match the filter were sent back, from one offset to below another.</summary>
-/// <param name="AttemptedEnd">Those from <paramref name="SentEnd"/> to below this offset may or may not have arrived.</param>
-/// <param name="SendingSinceMs">When those were sent; null if there are none.</param>
-/// <param name="Targets">Where they were sent.</param>
-/// <param name="Epoch">The leader epoch of its last letter. A letter of a later one has got its offset after a truncation.</param>
+/// <summary>A ledger entry: an offset range whose dead letters were redriven if they match the filter. End offsets are exclusive.</summary>
+/// <param name="AttemptedEnd">The end of the unconfirmed range, which starts at <paramref name="SentEnd"/>.</param>
+/// <param name="SendingSinceMs">When the unconfirmed dead letters were sent; null if there are none.</param>
+/// <param name="Targets">The topics to which they were sent.</param>
+/// <param name="Epoch">The leader epoch of the last dead letter. A later epoch means that an offset was reused after truncation.</param>
 internal sealed record RedriveRun(
     DeadLetterFilter Filter,
     long From,

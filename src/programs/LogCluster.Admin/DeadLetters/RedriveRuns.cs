@@ -5,12 +5,12 @@ using System.Text.Json.Serialization;
 namespace LogCluster.Admin.DeadLetters;
 
 /// <summary>
-/// Writes the runs of one partition as the metadata of an offset, which has 4,096 characters (<c>offset.metadata.max.bytes</c>). A few runs
-/// are plain JSON. More are packed: each offset as its distance from the one before, compressed, in Base64.
+/// Encodes a partition's redriven ranges as offset metadata, limited to 4,096 characters (<c>offset.metadata.max.bytes</c>). Short lists
+/// are plain JSON. Longer lists are delta-encoded, compressed and stored in Base64.
 /// </summary>
 internal static partial class RedriveRuns
 {
-    /// <summary>Above this length, only the room for the runs of one more chunk is left.</summary>
+    /// <summary>The encoded length above which the metadata has room for only one more chunk's entries.</summary>
     public const int CrowdedLength = 3_072;
 
     /// <summary>

@@ -15,8 +15,8 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
 {
     /// <summary>Returns a status of each group, worst first.</summary>
     /// <param name="observation">
-    /// How long to watch the groups whose coordinator sends no status. Null watches only those that are behind or rebalancing, until that
-    /// is explained.
+    /// How long to sample groups whose coordinator reports no status. Null samples only lagging or rebalancing groups, until the cause is
+    /// known.
     /// </param>
     public async Task<List<DiagnosedGroup>> RunAsync(IReadOnlyList<GroupDescription> groups, TimeSpan? observation)
     {
@@ -91,8 +91,8 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
     }
 }
 
-/// <summary>A group with its status, and with the transaction or the key behind that if there is one. Immutable.</summary>
-/// <param name="Notes">Null on Apache Kafka.</param>
+/// <summary>A group with its status, and any transaction or key that causes its problem. Immutable.</summary>
+/// <param name="Notes">The coordinator's additional information about the group; null on Apache Kafka.</param>
 public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? Notes, GroupStatus Status)
 {
     public OpenTransaction? Transaction { get; init; }

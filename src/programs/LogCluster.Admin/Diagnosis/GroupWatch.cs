@@ -7,11 +7,11 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.Diagnosis;
 
 /// <summary>
-/// Samples and judges groups whose coordinator sends no status: that of Apache Kafka, or an older node. Used by one caller, once.
+/// Derives group statuses by sampling, for coordinators that report no status (Apache Kafka and older nodes). Used by one caller, once.
 /// </summary>
 internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellation)
 {
-    /// <summary>How long a group may stand still before that counts: twice the commit interval of Kafka Connect.</summary>
+    /// <summary>How long a group may make no progress before it is reported: twice the commit interval of Kafka Connect.</summary>
     private static readonly TimeSpan DefaultWindow = TimeSpan.FromMinutes(2);
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);

@@ -20,7 +20,7 @@ public sealed class ExchangeClient(AdminClient admin)
     /// <summary>The name of the exchange that delays records for a topic.</summary>
     public static string DelaysOf(string topic) => $"{topic}.delayed";
 
-    /// <summary>The exchanges among these topics, or among all.</summary>
+    /// <summary>Returns the exchanges among the named topics, or all exchange topics if <c>names</c> is null.</summary>
     public async Task<List<ExchangeInfo>> FindAsync(IEnumerable<string>? names = null)
     {
         var topics = (await admin.Cluster.DescribeAsync(names)).Topics;
@@ -49,7 +49,7 @@ public sealed class ExchangeClient(AdminClient admin)
         ];
     }
 
-    /// <summary>The exchanges of both kinds, by name. A delayed exchange of AMQP stands for its exchange topic.</summary>
+    /// <summary>Lists AMQP exchanges and exchange topics by name. A delayed AMQP exchange and its topic form one entry.</summary>
     public async Task<List<ListedExchange>> ListAsync()
     {
         var topics = (await FindAsync()).ToDictionary(exchange => exchange.Topic.Name, StringComparer.Ordinal);
@@ -64,7 +64,7 @@ public sealed class ExchangeClient(AdminClient admin)
         ];
     }
 
-    /// <summary>An exchange topic by its own name, or by that of the delayed AMQP exchange that it belongs to.</summary>
+    /// <summary>Finds an exchange topic by its topic name or delayed AMQP exchange name, and throws if none exists.</summary>
     public async Task<ExchangeInfo> RequireAsync(string name)
     {
         if (await FindAsync([name]) is [var found])
@@ -82,7 +82,7 @@ public sealed class ExchangeClient(AdminClient admin)
     }
 
     /// <summary>Requests an exchange report from the leader of each partition. Needs the permission READ.</summary>
-    /// <param name="pendingMax">For each partition.</param>
+    /// <param name="pendingMax">The maximum number of pending messages to list per partition.</param>
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
     internal async Task<SortedDictionary<int, ExchangeReport>> ReportAsync(ExchangeInfo exchange, int pendingMax = 0, string id = "")
     {
@@ -141,7 +141,7 @@ public sealed class ExchangeClient(AdminClient admin)
         };
     }
 
-    /// <summary>Creates an exchange with as many replicas as its best replicated target, and returns its settings.</summary>
+    /// <summary>Creates an exchange with the highest replication factor among its targets, and returns its settings.</summary>
     public async Task<Dictionary<string, string>> CreateAsync(
         string name,
         string type,
@@ -206,7 +206,7 @@ public sealed record ExchangeStatus(
     [JsonIgnore]
     public List<WaitReason> WaitReasons { get; internal init; } = [];
 
-    /// <summary>Cron messages that repeat although the authorizer does not know their authors.</summary>
+    /// <summary>The number of recurring cron messages that have no owner for the authorizer to check.</summary>
     internal long OwnerlessCrons { get; init; }
 }
 

@@ -5,7 +5,7 @@ using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Admin.Groups;
 
-/// <summary>Reads, commits and deletes the offsets of groups. Those of a share group are its start offsets.</summary>
+/// <summary>Reads, commits and deletes group offsets. For a share group, it operates on the start offsets.</summary>
 public sealed class CommitClient(Cluster cluster)
 {
     /// <summary>The last version that identifies topics by name.</summary>
@@ -46,7 +46,7 @@ public sealed class CommitClient(Cluster cluster)
         return offsets is { Count: > 0 } ? offsets : await _queues.FetchAsync(group);
     }
 
-    /// <summary>The committed offsets of groups by their names, with one request to each coordinator.</summary>
+    /// <summary>Fetches the committed offsets of groups by their names, with one request to each coordinator.</summary>
     public async Task<Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>> FetchManyAsync(IReadOnlyList<string> groups)
     {
         var found = await cluster.Coordinators.TryForEachAsync(groups, FetchBatchAsync);
@@ -56,8 +56,8 @@ public sealed class CommitClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Returns the offsets of described groups for a display, in their order. Without a coordinator they come from a replica. Where the
-    /// state of a queue is offline they are <see cref="GroupOffset.Unknown"/>.
+    /// Fetches each group's offsets for display, in input order. If a coordinator is unavailable, reads them from a replica. Offsets whose
+    /// share group state is offline are <see cref="GroupOffset.Unknown"/>.
     /// </summary>
     public async Task<List<SortedDictionary<TopicPartition, GroupOffset>>> OfAsync(IReadOnlyList<GroupDescription> groups)
     {
@@ -120,7 +120,7 @@ public sealed class CommitClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Commits as a member of a generation. Without a member id, the coordinator takes it only from an empty or a paused group.
+    /// Commits offsets and returns the error code. Without a member id, the commit succeeds only if the group is empty or paused.
     /// </summary>
     public Task<ErrorCode> TryCommitAsync(
         string group,
@@ -139,7 +139,9 @@ public sealed class CommitClient(Cluster cluster)
             offsets
         );
 
-    /// <summary>Commits these offsets where the group has none, although it has members. Only LogCluster allows that.</summary>
+    /// <summary>
+    /// Commits offsets only for partitions without a committed offset, even while the group is active. Requires LogCluster.
+    /// </summary>
     internal async Task FillGapsAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets)
     {
         var error = await TrySendAsync(
@@ -191,7 +193,7 @@ public sealed class CommitClient(Cluster cluster)
         ThrowIfRefused(group, error);
     }
 
-    /// <summary>The start offsets of a share group, with their outlines.</summary>
+    /// <summary>Fetches a share group's start offsets and its per-offset delivery state.</summary>
     internal Task<SortedDictionary<TopicPartition, GroupOffset>> OutlineAsync(string group) =>
         _queues.FetchAsync(group, wantsOutlines: true);
 
@@ -281,7 +283,7 @@ public sealed class CommitClient(Cluster cluster)
 /// <summary>A committed offset of a group; the epoch is -1 if there is none.</summary>
 public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata)
 {
-    /// <summary>The group reads the partition, but its position cannot be reached now.</summary>
+    /// <summary>The placeholder for a partition that the group reads, but whose offset is currently unavailable.</summary>
     public static GroupOffset Unknown { get; } = new(-1, -1, null);
 
     /// <summary>The offset; null for <see cref="Unknown"/>.</summary>

@@ -8,7 +8,8 @@ namespace LogCluster.Admin.Groups;
 public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
 {
     /// <summary>
-    /// Asks every broker, because each knows only its own groups. Omits the groups of unavailable coordinators, and notes the gap.
+    /// Lists all groups by querying every broker, because each knows only the groups that it coordinates. Omits the groups of unavailable
+    /// coordinators, and notes the gap.
     /// </summary>
     public async Task<IReadOnlyList<GroupInfo>> ListAsync()
     {
@@ -29,9 +30,9 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     }
 
     /// <summary>
-    /// Describes these groups in their order, or all groups if none is named, with one request to each coordinator. For a group without a
-    /// coordinator it returns what a replica knows, and notes the gap. Throws <see cref="AdminException"/> when a group does not exist.
-    /// Unless exactly one is named, it omits groups of a type that their coordinator does not serve, and notes the gap.
+    /// Describes the named groups in input order, or all groups if none is named, with one request per coordinator. If a coordinator is
+    /// unavailable, reads a replica and records the gap. Throws <see cref="AdminException"/> for an unknown group. Unless exactly one group
+    /// is named, groups of an unsupported type are omitted and recorded as gaps.
     /// </summary>
     public async Task<List<GroupDescription>> DescribeManyAsync(IReadOnlyList<string> names, CancellationToken cancellation)
     {
@@ -47,8 +48,8 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     }
 
     /// <summary>
-    /// Describes those of these groups that exist. It omits groups of a type that their coordinator does not serve, and notes the gap.
-    /// Throws for a group without a coordinator.
+    /// Describes the named groups, skipping any that do not exist. Groups of a type that their coordinator does not support are omitted and
+    /// recorded as gaps. Throws if a group has no coordinator.
     /// </summary>
     public async Task<List<GroupDescription>> FindManyAsync(IReadOnlyList<string> names)
     {
@@ -73,9 +74,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         }
     }
 
-    /// <summary>
-    /// Describes the groups that it can, and counts the others: the caller may not see them, or they have no coordinator.
-    /// </summary>
+    /// <summary>Describes all groups, and counts those omitted for lack of permission or a coordinator.</summary>
     public async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync() =>
         await DescribeVisibleAsync([.. (await ListAsync()).Select(group => group.Group)]);
 
@@ -262,7 +261,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>The group epoch, which increases when members or subscriptions change; null for a classic group.</summary>
     public int? Epoch { get; init; }
 
-    /// <summary>The group epoch for which the targets were computed; null for a classic group.</summary>
+    /// <summary>The group epoch for which the target assignment was computed; null for a classic group.</summary>
     public int? TargetEpoch { get; init; }
 
     /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
@@ -274,16 +273,16 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>The topics that the members ask for, which need not exist. Empty for a classic group.</summary>
     public IEnumerable<string> Subscribed => Members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal);
 
-    /// <summary>The members that a rebalance waits for, because they keep partitions that others are to get.</summary>
+    /// <summary>The members that delay a rebalance because they have not yet released their revoked partitions.</summary>
     public IEnumerable<MemberInfo> Awaited =>
         Members.Where(member => member.Target is { } target && member.Partitions!.Except(target).Any());
 
     public bool IsQueue => Type == "share";
 
-    /// <summary>Whether its offsets are the notes of a redrive, which has no consumers.</summary>
+    /// <summary>Whether the group only stores redrive progress in its offsets, and has no consumers.</summary>
     public bool IsRedriveLedger => Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);
 
-    /// <summary>The members as a status sees them, without any partitions yet.</summary>
+    /// <summary>Creates a sample of the group's members for status evaluation. The caller adds the partition offsets.</summary>
     internal GroupSample ToSample(long atMs) =>
         new(
             Group,
@@ -304,8 +303,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
     /// <summary>
-    /// Checks that the group has no members. Throws <see cref="AdminException"/> and names the members, if there are any: they would
-    /// overwrite the change.
+    /// Throws <see cref="AdminException"/> listing the members if the group is active, because they would overwrite an offset change.
     /// </summary>
     public void RequireInactive(AdminFault fault = AdminFault.Other)
     {
@@ -317,7 +315,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     }
 }
 
-/// <summary>A member of a group with its assigned partitions; null if the group is not a consumer group.</summary>
+/// <summary>A group member and its assignment. <c>Partitions</c> is null if the group is not a consumer group.</summary>
 public sealed record MemberInfo(
     string MemberId,
     string? InstanceId,

@@ -11,7 +11,7 @@ namespace LogCluster.Admin.Groups;
 /// </summary>
 internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
 {
-    /// <summary>Describes a group, and throws unless it has consumers and a coordinator that can hold them.</summary>
+    /// <summary>Describes a group, and throws unless both its protocol type and its coordinator support pausing.</summary>
     public async Task<GroupDescription> RequireHoldableAsync(string group)
     {
         await RequireLogClusterAsync(group);
@@ -35,7 +35,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         await WaitForPauseAsync(group);
     }
 
-    /// <summary>Ends the pause of a group, and returns false if it had none.</summary>
+    /// <summary>Resumes a group. Returns false if it was not paused.</summary>
     public async Task<bool> ReleaseAsync(string group)
     {
         await RequireLogClusterAsync(group);

@@ -4,10 +4,12 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Groups;
 
-/// <summary>Collects what <see cref="PartitionLag.Of"/> needs, for all groups together. Thread-safe.</summary>
+/// <summary>Measures consumer lag by fetching the inputs of <see cref="PartitionLag.Of"/> for many groups at once. Thread-safe.</summary>
 public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitClient commitClient, OffsetClient offsetClient)
 {
-    /// <summary>The lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.</summary>
+    /// <summary>
+    /// Reports the lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.
+    /// </summary>
     /// <param name="isWanted">Selects partitions, and omits groups without one of them. Null for all.</param>
     public async Task<LagReport> ReportAsync(
         IReadOnlyList<string> names,
@@ -31,8 +33,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     }
 
     /// <summary>
-    /// Measures the lag of groups in records. Reads commits before high watermarks, so records that arrive in between count as lag. Skips
-    /// deleted topics, and finds no ages.
+    /// Measures the lag of groups in records, but not in time, and skips deleted topics. Commits are read before high watermarks, so
+    /// records that arrive in between count as lag.
     /// </summary>
     public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
     {
@@ -88,8 +90,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     }
 
     /// <summary>
-    /// The timestamps, in ms, of the first unread records; none where only transaction markers are left. A fetch names one offset of each
-    /// partition, so it serves the groups within a megabyte from there. The next fetch skips to the next group.
+    /// Fetches the timestamp, in ms, of the first unread record at each group position. Omits positions followed only by transaction
+    /// markers. One fetch serves all groups within a megabyte of its offset, and the next fetch skips to the next group.
     /// </summary>
     /// <param name="stableEnds">The last stable offsets, if only committed records count.</param>
     internal async Task<Dictionary<(TopicPartition, long), long>> FetchFirstUnreadAsync(
@@ -137,13 +139,15 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
 /// <summary>The lag of groups, and why parts of it are unknown.</summary>
 public sealed record LagReport(IReadOnlyList<GroupLag> Groups, ClusterGaps Gaps);
 
-/// <summary>A group with its lag in every partition of the topics that it reads, in their order.</summary>
+/// <summary>A group and its lag in every partition of the topics that it reads, ordered by partition.</summary>
 public sealed record GroupLag(GroupDescription Description, IReadOnlyList<PartitionLag> Partitions)
 {
     public required IReadOnlyDictionary<TopicPartition, GroupOffset> Offsets { get; init; }
 }
 
-/// <summary>A group's lag in its partitions with a commit: the sum in records, and the highest in seconds. Null is unknown.</summary>
+/// <summary>
+/// A group's total lag in records and maximum lag in seconds, over partitions with a committed offset. Null means unknown.
+/// </summary>
 public sealed record TotalLag(long? Records, double? Seconds)
 {
     public static TotalLag Of(IEnumerable<PartitionLag> lags) =>

@@ -3,7 +3,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Groups;
 
-/// <summary>Asks coordinators what they remember about groups. Those of Apache Kafka remember nothing, so their notes are null.</summary>
+/// <summary>
+/// Fetches the additional group information that LogCluster coordinators store, such as status and offset changes. Results are null on
+/// Apache Kafka.
+/// </summary>
 public sealed class NotesClient(Cluster cluster)
 {
     public async Task<GroupNotes?> FetchAsync(string group, bool withStatus = false)
@@ -17,8 +20,8 @@ public sealed class NotesClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Returns the notes with their statuses, in the order of the groups. A coordinator judges only some thousand partitions for a request,
-    /// so this asks for the others as long as statuses come.
+    /// Fetches the notes and status of each group, in input order. A coordinator evaluates only a few thousand partitions per request, so
+    /// requests repeat while they return new statuses.
     /// </summary>
     public async Task<List<GroupNotes?>> WithStatusesAsync(IReadOnlyList<GroupDescription> groups)
     {

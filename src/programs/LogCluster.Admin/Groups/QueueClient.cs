@@ -8,7 +8,9 @@ namespace LogCluster.Admin.Groups;
 internal sealed class QueueClient(Cluster cluster)
 {
     /// <summary>Returns the start offsets of a share group; none for another type, or on a cluster without share groups.</summary>
-    /// <param name="isForDisplay">Does not wait for offline states: those are <see cref="GroupOffset.Unknown"/>, and a gap.</param>
+    /// <param name="isForDisplay">
+    /// Whether to return <see cref="GroupOffset.Unknown"/> and record a gap instead of waiting for offline state.
+    /// </param>
     /// <param name="wantsOutlines">Asks for <see cref="QueueState.Outline"/>.</param>
     public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(
         string group,
@@ -56,7 +58,7 @@ internal sealed class QueueClient(Cluster cluster)
     }
 
     /// <summary>Sets start offsets, and creates the group if needed.</summary>
-    /// <param name="isSkip">Ends only the record at each offset. That needs a coordinator that has outlines.</param>
+    /// <param name="isSkip">Whether to discard only the record at each offset. The coordinator must support <c>QueueOutline</c>.</param>
     public Task<ErrorCode> TryAlterAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets, bool isSkip = false) =>
         cluster.Coordinators.CallAsync(group, async coordinator =>
         {
@@ -84,8 +86,8 @@ internal sealed class QueueClient(Cluster cluster)
         });
 
     /// <summary>
-    /// Waits until the leader has loaded the changed state, and gives up silently at the timeout. Before that, the end of a pause would let
-    /// it push a record that the change has ended.
+    /// Waits until the leader has loaded the changed queue state, or returns silently at the timeout. Resuming the queue earlier could
+    /// deliver a discarded record.
     /// </summary>
     public async Task WaitForLoadAsync(string group, TopicPartition partition)
     {
@@ -118,13 +120,13 @@ internal sealed class QueueClient(Cluster cluster)
     }
 }
 
-/// <summary>The records of one partition in a share group, by state. Apache Kafka reports only the open ones.</summary>
+/// <summary>A share group's record counts by state for one partition. Apache Kafka reports only <c>Open</c>.</summary>
 /// <param name="Open">All that are neither accepted nor dead; null if the leader does not respond.</param>
 /// <param name="Waiting">In a backoff, behind another record of their key, or on their way to the dead letters.</param>
 /// <param name="Dead">Rejected, expired or out of attempts, since the start offset was last set.</param>
 public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
 {
-    /// <summary>Why its dead letters wait; null if they do not.</summary>
+    /// <summary>Why dead-letter delivery is blocked; null if it is not blocked.</summary>
     internal WaitReason? WaitReason { get; private init; }
 
     /// <summary>Whether the queue has AMQP consumers, which are not group members.</summary>

@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// Checks the backup, and restores that still require action. Clients notice none of it, so each finding is a warning. Pure.
+/// Checks the backup, and restores that still require action. These problems do not affect clients, so all findings are warnings. Pure.
 /// </summary>
 public static class BackupChecks
 {

@@ -11,7 +11,7 @@ public static class BucketChecks
             ? partitions.Sum(replicas => replicas.Max())
             : null;
 
-    /// <summary>The brokers that have trouble with the bucket, and the disks on which segments wait because of it.</summary>
+    /// <summary>Reports brokers with object store failures, and the disks where segments accumulate as a result.</summary>
     public static IEnumerable<Finding> FindProblems(IReadOnlyList<LogDirectoryInfo> directories)
     {
         foreach (var broker in directories.GroupBy(directory => directory.Broker))

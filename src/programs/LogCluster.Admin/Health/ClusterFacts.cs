@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>The facts that <see cref="ProductionChecklist"/> judges. Only brokers that are in service count. Immutable.</summary>
+/// <summary>The cluster state that <see cref="ProductionChecklist"/> evaluates. It includes only brokers in service. Immutable.</summary>
 public sealed record ClusterFacts(
     IReadOnlyList<string> UnhealthyAreas,
     int VoterCount,
@@ -68,7 +68,7 @@ public sealed record ClusterFacts(
     }
 }
 
-/// <summary>How a topic is replicated. The count is that of its partition with the fewest replicas.</summary>
+/// <summary>A topic's replication settings. <c>ReplicaCount</c> is the lowest replication factor among its partitions.</summary>
 public sealed record TopicFacts(string Name, int ReplicaCount, int MinInSync, bool AllowsUncleanElection);
 
 /// <summary>A broker with the settings that it describes.</summary>
@@ -79,7 +79,7 @@ public sealed record BrokerFacts(BrokerInfo Info, IReadOnlyDictionary<string, st
     /// <summary>Returns a setting's value; empty if it has none.</summary>
     internal string this[string key] => Settings.GetValueOrDefault(key) ?? "";
 
-    /// <summary>The names of its own listeners, and of those on which it reaches the controllers.</summary>
+    /// <summary>The names of the broker's listeners and controller listeners.</summary>
     internal IEnumerable<string> Listeners =>
         EntriesOf("listeners").Concat(EntriesOf("controller.listener.names")).Select(entry => entry[0]);
 

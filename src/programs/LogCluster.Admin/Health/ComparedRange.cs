@@ -1,7 +1,8 @@
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// The offsets that all replicas of a partition have. Retention runs on each broker by itself, so their logs may start at different ones.
+/// The offset range common to all replicas of a partition. Their start offsets may differ, because each broker applies retention
+/// independently.
 /// </summary>
 /// <param name="Starts">
 /// The first offset of each replica, from the leader's log start offset on. It is <paramref name="EndOffset"/> for a replica that has none
@@ -11,7 +12,7 @@ public sealed record ComparedRange(IReadOnlyList<(NodeId Broker, long Offset)> S
 {
     public long From => Starts.Max(start => start.Offset);
 
-    /// <summary>Why there is nothing to compare, although the leader has records; null if there is something.</summary>
+    /// <summary>The error message if the leader has records but a replica has none of them; otherwise null.</summary>
     public string? Fault =>
         StartOffset == EndOffset
             ? null
@@ -20,7 +21,9 @@ public sealed record ComparedRange(IReadOnlyList<(NodeId Broker, long Offset)> S
                 .Select(start => $"replica {start.Broker} has no records from offset {StartOffset} on")
                 .FirstOrDefault();
 
-    /// <summary>The result if no difference was found. A replica that starts later than the leader may have lost records.</summary>
+    /// <summary>
+    /// The result text for matching replicas. It lists replicas that start after the leader, because they may have lost records.
+    /// </summary>
     public string Identical =>
         string.Join(
             "; ",

@@ -4,7 +4,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Finds exchanges whose messages are due and do not arrive.</summary>
+/// <summary>Finds exchanges with overdue, undelivered messages.</summary>
 internal static class ExchangeChecks
 {
     private const long LateMs = 60_000;

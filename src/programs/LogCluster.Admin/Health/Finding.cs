@@ -12,7 +12,7 @@ public abstract record Finding
 {
     private Finding() { }
 
-    /// <summary>Whether the finding concerns an application, a risk or the past, and so leaves the cluster healthy.</summary>
+    /// <summary>Whether the finding leaves the cluster healthy, because it concerns an application, a risk or a past event.</summary>
     public bool IsWarning =>
         this
             is GroupUnwell
@@ -129,7 +129,7 @@ public abstract record Finding
     public sealed record BackupAge(double? Seconds) : Finding;
 
     /// <summary>The backup is late or blocked by a problem.</summary>
-    /// <param name="Problem">Null if the copy is only too slow.</param>
+    /// <param name="Problem">The blocking problem; null if the backup is merely slow.</param>
     public sealed record BackupHeldUp(bool IsLate, string? Problem) : Finding;
 
     /// <summary>Objects are missing from the backup repository.</summary>
@@ -143,14 +143,14 @@ public abstract record Finding
     public sealed record RestoreUnreleased(IReadOnlyList<string> Topics) : Finding;
 
     /// <summary>Tiered storage is failing for some partitions of a broker.</summary>
-    /// <param name="Problem">That of the first partition.</param>
+    /// <param name="Problem">The error of the first affected partition.</param>
     public sealed record BucketFailing(NodeId Broker, IReadOnlyList<TopicPartition> Partitions, string Problem) : Finding;
 
     /// <summary>A broker cannot use its object store, or cannot delete the objects of a deleted topic.</summary>
     public sealed record StoreFailing(NodeId Broker, string Problem) : Finding;
 
     /// <summary>Segments accumulate on a disk because they cannot be uploaded.</summary>
-    /// <param name="SecondsLeft">Until the disk is full, if the bucket stays as it is; null while nothing arrives.</param>
+    /// <param name="SecondsLeft">The time until the disk is full if uploads do not resume; null if no data is arriving.</param>
     public sealed record DiskAwaitsBucket(LogDirectoryInfo Disk, long UncopiedBytes, long BytesPerSecond, double? SecondsLeft) : Finding;
 
     /// <summary>A summary of healthy log directories and their disk usage.</summary>
@@ -236,10 +236,10 @@ public abstract record Finding
     public sealed record NeedsJava(string Key, string Value) : Finding;
 
     /// <summary>The tiered storage configuration prevents a migration.</summary>
-    /// <param name="Reason">What the tiered storage is or has, as the middle of a sentence.</param>
+    /// <param name="Reason">The obstacle as a verb phrase, such as "has encrypted chunks".</param>
     public sealed record Tiered(string Reason) : Finding;
 
-    /// <summary>Some topic is tiered, but a broker has no plugin by which Kafka would reach the bucket.</summary>
+    /// <summary>A topic is tiered, but a broker lacks the tiered storage plugin that Kafka requires to access the bucket.</summary>
     public sealed record PlugInMissing : Finding;
 
     /// <summary>Tiered topics whose object keys Aiven's plugin cannot read.</summary>

@@ -16,7 +16,7 @@ public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Fi
     public IReadOnlyList<Finding> Warnings { get; init; } = [];
 }
 
-/// <summary>All checks of a cluster. Each still shows what it can find out while others fail.</summary>
+/// <summary>Runs the cluster health checks. A failed check does not prevent the others from reporting.</summary>
 public static class HealthReport
 {
     public const double DefaultDiskPercentMax = 95;
@@ -76,7 +76,7 @@ public static class HealthReport
         ];
     }
 
-    /// <summary>Whether this node may stop now without harm to the cluster.</summary>
+    /// <summary>Checks whether a node can be stopped safely now.</summary>
     public static async Task<IReadOnlyList<HealthCheck>> BeforeStopAsync(AdminClient admin, int node) =>
         [await CheckAsync($"stop of {node}", () => StopCheck.RunAsync(admin, new NodeId(node)))];
 

@@ -52,7 +52,9 @@ public static class NodeChecks
                 .Select(voter => new Finding.ControllerLate(voter.Id, voter.Silence)),
         ];
 
-    /// <summary>The silent brokers that have fetched the metadata log since this client failed to reach them.</summary>
+    /// <summary>
+    /// Finds brokers that are running but unreachable from this client: they have fetched the metadata log since the connection failed.
+    /// </summary>
     internal static async Task<IReadOnlySet<int>> FindRunningElsewhereAsync(Cluster cluster)
     {
         if (cluster.Gaps.RunningElsewhere is { } known)

@@ -4,7 +4,7 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// Checks of leaders and replicas. A broker that does not respond counts as gone, unless the controller still hears from it.
+/// Checks partition leaders and replicas. An unresponsive broker is treated as down unless it still contacts the controller.
 /// </summary>
 internal static class PartitionChecks
 {
@@ -51,7 +51,10 @@ internal static class PartitionChecks
         return offline == 0 ? [] : [new Finding.CoordinatorsOffline(kind, offline, all.Count)];
     }
 
-    /// <summary>Names the absent brokers that partitions in doubt wait for, and the way to continue without them.</summary>
+    /// <summary>
+    /// Reports the offline brokers that block leader election for partitions without a known complete replica, and how to proceed without
+    /// them.
+    /// </summary>
     private static async Task<List<Finding>> InDoubtAsync(AdminClient admin, IReadOnlySet<int> silent)
     {
         // The metadata omits brokers that the controller has fenced.
@@ -92,7 +95,7 @@ internal static class PartitionChecks
         );
     }
 
-    /// <summary>Reports the partitions that move to other brokers. The summary is null while none does.</summary>
+    /// <summary>Reports the partition reassignments in progress. The summary is null if there are none.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> MovesAsync(AdminClient admin) =>
         (await FindMovesAsync(admin) is [_, ..] moves ? new Finding.Moving([.. moves.Select(move => move.Partition)]) : null, []);
 

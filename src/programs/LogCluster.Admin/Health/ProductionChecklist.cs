@@ -26,11 +26,15 @@ public static class ProductionChecklist
         ("share.coordinator.state.topic.replication.factor", CopiesMin),
     ];
 
-    /// <summary>Whether a good cluster may have reasons to fail this point.</summary>
+    /// <summary>
+    /// Returns whether a checklist item is only a recommendation, which a well-configured cluster may deliberately ignore.
+    /// </summary>
     public static bool IsAdvice(this ChecklistItem point) =>
         point is ChecklistItem.Racks or ChecklistItem.Backup or ChecklistItem.AutoCreate or ChecklistItem.MutualTls;
 
-    /// <summary>Names the things that fail a point, or their count if there are too few. Empty if the cluster passes.</summary>
+    /// <summary>
+    /// Lists the resources that fail a checklist item, or the actual count for an item that requires a minimum. Empty if the item passes.
+    /// </summary>
     public static List<string> FaultsOf(ChecklistItem point, ClusterFacts cluster)
     {
         var faults = point switch
@@ -76,8 +80,8 @@ public static class ProductionChecklist
     }
 
     /// <summary>
-    /// Returns whether brokers should have racks. With three brokers, each has a replica anyway, but racks on only some are still an
-    /// oversight.
+    /// Returns whether every broker should have a rack: there are more than three brokers, or some already have a rack. With three brokers,
+    /// each has a replica regardless of racks.
     /// </summary>
     private static bool NeedsRacks(ClusterFacts cluster) =>
         cluster.Brokers.Count > CopiesMin || cluster.Brokers.Any(broker => broker.HasRack);
@@ -91,7 +95,7 @@ public static class ProductionChecklist
         host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
 }
 
-/// <summary>The points of docs/operate/production-checklist.md, in its order.</summary>
+/// <summary>The items of docs/operate/production-checklist.md, in document order.</summary>
 public enum ChecklistItem
 {
     Health,

@@ -6,15 +6,15 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// Compares what the replicas of a partition serve below the high watermark. They must have the same batches. Replicas of a compacted topic
-/// are compacted at different times, so there each record that two of them have must be the same. Used once.
+/// Verifies that a partition's replicas have identical batches below the high watermark. For a compacted topic, it compares only records
+/// present on several replicas, because they compact at different times. Single use.
 /// </summary>
 public sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, bool isCompacted)
 {
-    /// <summary>The topic belongs to an AMQP queue, so a replica that was short of space may have no record left.</summary>
+    /// <summary>Whether the topic stores an AMQP queue, whose replicas may be empty after running low on disk space.</summary>
     public bool IsOfQueue { get; init; }
 
-    /// <summary>Batches or records that more than one replica has.</summary>
+    /// <summary>The number of batches or records compared, each present on at least two replicas.</summary>
     public long ComparedCount { get; private set; }
 
     /// <summary>The offsets to compare; null until the first offsets of all replicas are known.</summary>
@@ -60,10 +60,10 @@ public sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, boo
     }
 }
 
-/// <summary>A batch or a record, in short: two replicas have the same one if these values are equal.</summary>
+/// <summary>The fingerprint of a batch or record, used to compare it across replicas.</summary>
 internal readonly record struct ReplicaEntry(long Offset, long LastOffset, int LeaderEpoch, uint Checksum);
 
-/// <summary>Reads one replica of a partition as a consumer that is sent to it. Used by one comparison.</summary>
+/// <summary>Fetches directly from one replica of a partition, as a consumer, for a single comparison.</summary>
 internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartition partition, long endOffset, bool byRecord)
 {
     /// <summary>The last version that identifies topics by name. A follower serves consumers from version 11 on (KIP-392).</summary>
@@ -86,7 +86,9 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
 
     public void Take() => _entries.Dequeue();
 
-    /// <summary>Finds the first offset from this one on that the replica still has.</summary>
+    /// <summary>
+    /// Positions the reader at the replica's first available offset at or after <c>startOffset</c>, and returns that offset.
+    /// </summary>
     public async Task<long> BeginAsync(long startOffset)
     {
         var (low, high) = (startOffset, endOffset);

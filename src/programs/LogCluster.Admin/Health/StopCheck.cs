@@ -3,8 +3,8 @@ using LogCluster.Admin.Connections;
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// Whether a node may stop, as <c>/health/safe-to-stop</c> says on the node itself, but for any cluster and from outside: a preStop hook
-/// needs no shell for it.
+/// Checks whether a node can stop safely, like <c>/health/safe-to-stop</c>, but remotely and for any cluster. A preStop hook can run the
+/// check without a shell.
 /// </summary>
 internal static class StopCheck
 {

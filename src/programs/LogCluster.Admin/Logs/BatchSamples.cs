@@ -52,7 +52,7 @@ public sealed class BatchSamples(Cluster cluster)
     }
 }
 
-/// <summary>Counts of some batches. Bytes are those on disk, after compression.</summary>
+/// <summary>Statistics for a sample of record batches. Sizes are in bytes on disk, after compression.</summary>
 public sealed record BatchSample
 {
     public int Batches { get; private init; }

@@ -24,7 +24,7 @@ public sealed record ConsumedRecord(
     /// <summary>The decoded value; null unless the record was decoded and its value names a schema.</summary>
     public SchemaContent? ValueContent { get; init; }
 
-    /// <summary>The key for people: its JSON if it was decoded, and otherwise its bytes.</summary>
+    /// <summary>The key for display: its JSON if it was decoded, and otherwise its bytes.</summary>
     public byte[]? ReadableKey => KeyContent?.Json ?? Key;
 
     /// <summary>The value for display: its JSON if it was decoded, and otherwise its bytes.</summary>
@@ -64,6 +64,6 @@ public sealed record ConsumedRecord(
         (Key?.Length ?? 0) + (Value?.Length ?? 0) + Headers.Sum(header => header.Key.Length + (header.Value?.Length ?? 0));
 }
 
-/// <summary>A key or a value that names a schema: its JSON in UTF-8, or else the reason why it does not decode.</summary>
-/// <param name="Schema">The id or the GUID.</param>
+/// <summary>The result of decoding a key or value with its schema: UTF-8 JSON, or the reason why decoding failed.</summary>
+/// <param name="Schema">The schema id or GUID.</param>
 public sealed record SchemaContent(string Schema, byte[]? Json, string? Fault = null);

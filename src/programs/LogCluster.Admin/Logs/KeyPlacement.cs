@@ -5,9 +5,9 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Logs;
 
 /// <summary>
-/// Chooses the partition of a key in one topic. Compaction replaces or deletes a key only within its partition, and client libraries do not
-/// agree on that. So a compacted topic is read once: a key goes where it has a value, and a new key follows the partitioner of the others.
-/// Other topics get Java's partitioner. Used by one caller at a time.
+/// Chooses the partition for a key. Compaction works within a partition, and client libraries partition keys differently, so a compacted
+/// topic is scanned once. Existing keys stay in their partition, and new keys use the detected partitioner. Other topics use the Java
+/// partitioner. Not thread-safe.
 /// </summary>
 internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
 {
@@ -20,10 +20,10 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
 
     private static readonly KeyHash Hash = new(0, 0);
 
-    /// <summary>The partitions in which the last record of a key has a value.</summary>
+    /// <summary>For each key hash, the partitions in which the key's last record is not a tombstone.</summary>
     private readonly Dictionary<UInt128, int[]> _holders = [];
 
-    /// <summary>The partitioners that explain every value that was read. For an empty topic the first one counts.</summary>
+    /// <summary>The partitioners consistent with all values scanned so far. An empty topic uses the first entry.</summary>
     private readonly List<UsualPartitioner> _fitting = [UsualPartitioner.Murmur2, UsualPartitioner.Crc32];
 
     private Task<bool?>? _isCompacted;

@@ -3,15 +3,15 @@ using LogCluster.Admin.Connections;
 namespace LogCluster.Admin.Logs;
 
 /// <summary>
-/// Finds the last N records in an offset range of one partition. Offsets are not records: compaction leaves gaps, and markers and aborted
-/// records have offsets too. So it reads backwards in windows, of which each is twice as large as the one before.
+/// Finds the last N records in an offset range of one partition, by reading backwards in windows that double in size. Subtracting offsets
+/// is insufficient because of compaction gaps, transaction markers and aborted records.
 /// </summary>
 internal sealed class LastRecords(TopicPartition partition, long startOffset, long endOffset, long count)
 {
-    /// <summary>The last offsets of the current window, at most as many as are missing.</summary>
+    /// <summary>The offsets of the last records in the current window, limited to the number still required.</summary>
     private readonly Queue<long> _found = new();
 
-    /// <summary>The records from here on are counted.</summary>
+    /// <summary>The start of the offset range whose records have already been counted.</summary>
     private long _countedFrom = Math.Max(startOffset, endOffset);
     private long _missingCount = count;
     private long _windowLength = count;
@@ -28,8 +28,8 @@ internal sealed class LastRecords(TopicPartition partition, long startOffset, lo
     private long WindowStart => Math.Max(startOffset, _countedFrom - _windowLength);
 
     /// <summary>
-    /// Returns the offset of the first of these records in each partition, or the start of a range that has fewer. Where the caller may not
-    /// read, or a batch is damaged, each offset counts as a record.
+    /// Returns the offset at which each partition's last N records begin, or the range start if there are fewer. Without read permission,
+    /// or at a damaged batch, each offset counts as one record.
     /// </summary>
     public static async Task<SortedDictionary<TopicPartition, long>> FindAsync(
         Cluster cluster,

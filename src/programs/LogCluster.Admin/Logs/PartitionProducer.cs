@@ -6,8 +6,8 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Logs;
 
 /// <summary>
-/// The batches for one partition: one that is being filled and those in flight. A batch without a response is sent again with the same
-/// sequence, so that the broker detects the duplicate (KIP-98). Used by its producer alone.
+/// Builds and sends the record batches for one partition. A batch without a response is sent again with the same sequence, so that the
+/// broker detects the duplicate (KIP-98). Used by its producer alone.
 /// </summary>
 internal sealed class PartitionProducer(Cluster cluster, TopicPartition partition, ProducerSettings settings, ProducerIdentity? identity)
     : IDisposable
@@ -51,7 +51,9 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         return Sent = SendAfterAsync(Sent, batch, count);
     }
 
-    /// <summary>Sends the current batch alone. Returns the refusal of its records, after which other batches may follow.</summary>
+    /// <summary>
+    /// Sends the current batch with no other in flight. Returns the error if its records are rejected, and the producer remains usable.
+    /// </summary>
     public async Task<AdminException?> SendOrRefuseAsync()
     {
         Invariant.Check(Sent.IsCompleted);
@@ -172,7 +174,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
     public void Dispose() => _filling.Dispose();
 }
 
-/// <summary>The result for one partition. Offsets are -1 without acknowledgements (acks 0).</summary>
+/// <summary>The record count and offset range produced to one partition. Offsets are -1 with acks=0.</summary>
 public sealed class ProducedRange
 {
     public long Records { get; private set; }

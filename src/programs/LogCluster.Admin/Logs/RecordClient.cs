@@ -4,10 +4,12 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Logs;
 
-/// <summary>Reads ranges of records, and single ones.</summary>
+/// <summary>Reads records by offset range or at individual offsets.</summary>
 public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
 {
-    /// <summary>A reader of these partitions between two positions; by default of all that they have now.</summary>
+    /// <summary>
+    /// Creates a fetcher for the given partitions between two positions, by default from the log start to the current end.
+    /// </summary>
     public async Task<RecordFetcher> OpenAsync(
         IReadOnlyCollection<TopicPartition> partitions,
         OffsetPosition? from = null,
@@ -31,8 +33,8 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
     }
 
     /// <summary>
-    /// Returns an offset for each partition, within the limits of its log unless the user gave the offset itself. A time after the last
-    /// record means the end.
+    /// Resolves a position to an offset in each partition, clamped to the log unless the position is an explicit offset. A timestamp after
+    /// the last record resolves to the end offset.
     /// </summary>
     public async Task<SortedDictionary<TopicPartition, long>> ResolveAsync(
         OffsetPosition position,
@@ -76,7 +78,7 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
             );
     }
 
-    /// <summary>The records at these offsets, as far as the log still has them.</summary>
+    /// <summary>Reads the records at the given offsets, skipping any that the log no longer contains.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAtAsync(
         TopicPartition partition,
         IEnumerable<long> offsets,
@@ -100,7 +102,9 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
         }
     }
 
-    /// <summary>All committed records of the partition of an internal topic that stores a key; none without the topic.</summary>
+    /// <summary>
+    /// Reads all committed records from the internal topic partition to which a key maps. Empty if the topic does not exist.
+    /// </summary>
     internal async IAsyncEnumerable<ConsumedRecord> ReadShardAsync(
         string topic,
         string key,

@@ -25,7 +25,8 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     public SortedDictionary<TopicPartition, long> Ends { get; } = [];
 
     /// <summary>
-    /// Whether the ready and unacknowledged messages of an AMQP queue suffice. A user without READ on its topic then gets only those.
+    /// Whether the fetcher may peek at an AMQP queue. A user without READ on its topic then receives only ready and unacknowledged
+    /// messages.
     /// </summary>
     internal bool MayPeek { get; set; }
 
@@ -113,7 +114,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         return [];
     }
 
-    /// <summary>Sends one fetch to each leader, or to the replica of the settings.</summary>
+    /// <summary>Sends one fetch to each leader, or to <c>FetchSettings.Replica</c> if set.</summary>
     private async Task FetchAsync(List<ConsumedRecord> records, CancellationToken cancellation)
     {
         if (settings.Replica is not { } replica)
@@ -155,8 +156,8 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     }
 
     /// <summary>
-    /// Ends the reading if lost objects of tiered storage explain a storage error. Otherwise, or without DESCRIBE on the cluster, it
-    /// returns the partitions to retry.
+    /// Stops reading if a storage error was caused by lost tiered storage objects. Otherwise, or without DESCRIBE on the cluster, returns
+    /// the partitions to retry.
     /// </summary>
     private async Task<List<(TopicPartition, ErrorCode)>> StopAtLossAsync(
         BrokerConnection broker,
@@ -354,7 +355,7 @@ public sealed record FetchSettings
     /// <summary>The limit of one partition in one response.</summary>
     public int PartitionBytesMax { get; init; } = 4 << 20;
 
-    /// <summary>Reads from this broker, also if it only follows; null to read from the leaders.</summary>
+    /// <summary>The broker to read from, even if it is a follower; null to read from the leaders.</summary>
     public NodeId? Replica { get; init; }
 
     /// <summary>Whether to stop reading a partition whose disk or object store fails, instead of waiting for recovery.</summary>

@@ -50,8 +50,8 @@ public sealed class RecordProducer : IDisposable
     }
 
     /// <summary>
-    /// Adds a record to a batch. Without a partition the key chooses one, and <see cref="KeyPlacement"/> may refuse that. Without a key the
-    /// partitions take turns.
+    /// Adds a record to a batch. If no partition is given, <see cref="KeyPlacement"/> selects it from the key, and may throw. Records
+    /// without a key rotate among the partitions.
     /// </summary>
     public async ValueTask AppendAsync(int? partition, long timestampMs, byte[]? key, byte[]? value, IReadOnlyList<RecordHeader> headers)
     {
@@ -112,7 +112,9 @@ public sealed record ProducerSettings
     /// </summary>
     public int BatchBytes { get; init; } = 512 << 10;
 
-    /// <summary>Chooses the partitions of keys; null follows the records of a compacted topic, and is murmur2 for other topics.</summary>
+    /// <summary>
+    /// The partitioner for keyed records. If null, it is detected from a compacted topic's records, and other topics use murmur2.
+    /// </summary>
     public UsualPartitioner? Partitioner { get; init; }
 
     /// <summary>Partitions whose leader does not respond and cannot be replaced. Records without a key go to others.</summary>
@@ -122,7 +124,7 @@ public sealed record ProducerSettings
 /// <summary>A producer id with its epoch, assigned by the cluster.</summary>
 internal sealed record ProducerIdentity(long Id, short Epoch)
 {
-    /// <summary>After this time without a response, the client looks whether there is a controller that could assign the id.</summary>
+    /// <summary>How long to wait for a producer id before checking whether there is an active controller to assign it.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(1);
 
     public static async Task<ProducerIdentity> RequestAsync(Cluster cluster)

@@ -43,7 +43,9 @@ public static class LayoutReader
         );
     }
 
-    /// <summary>Returns the moves, or throws if one of them could not end: every new replica must become in sync.</summary>
+    /// <summary>
+    /// Returns the moves unchanged, or throws if a target broker is out of service, because its replica could never join the ISR.
+    /// </summary>
     public static IReadOnlyList<ReplicaMove> RequireTargetsInService(this IReadOnlyList<ReplicaMove> moves, ClusterLayout layout)
     {
         var inService = layout.Brokers.Where(broker => broker.IsInService).Select(broker => broker.Id).ToHashSet();

@@ -5,10 +5,10 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Moves;
 
 /// <summary>
-/// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move
-/// never costs redundancy. It continues without this client, and the next run finds it. Used by one caller.
+/// Executes partition reassignments in batches. The controller removes old replicas only once all new replicas are in sync, so redundancy
+/// never drops. Started reassignments continue without this client, and the next run resumes tracking them. Not thread-safe.
 /// </summary>
-/// <param name="timeout">How long all moves may take; null for any time.</param>
+/// <param name="timeout">The time limit for all reassignments; null for no limit.</param>
 public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? timeout, CancellationToken cancellation)
 {
     /// <summary>The most moves at once: enough to keep all brokers busy, and few enough that each is soon complete.</summary>
@@ -28,10 +28,10 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
     private long _respondedAt = admin.Cluster.Time.GetTimestamp();
 
     /// <summary>
-    /// Completes when these moves and the <paramref name="resumed"/> ones of an earlier run are complete. Throws
-    /// <see cref="AdminException"/> when the time is over or the caller cancels it.
+    /// Starts the moves, and waits for them and for the <paramref name="resumed"/> moves of an earlier run. Throws
+    /// <see cref="AdminException"/> on timeout or cancellation.
     /// </summary>
-    /// <param name="onProgress">Gets the number of partitions that have moved, and that of all.</param>
+    /// <param name="onProgress">Receives the completed and total partition counts.</param>
     public async Task RunAsync(IReadOnlyList<ReplicaMove> moves, IEnumerable<TopicPartition> resumed, Action<int, int> onProgress)
     {
         var waiting = new Queue<ReplicaMove>(moves);
@@ -77,7 +77,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
             await admin.Reassignments.ElectLeadersAsync(some);
     }
 
-    /// <summary>Fails when a broker that is to get replicas stays out of service: the caller would wait without an end.</summary>
+    /// <summary>Throws if a target broker stays out of service, because its reassignments would never complete.</summary>
     private async Task CheckTargetsAsync(IEnumerable<MoveUnderWay> moves)
     {
         var missing = (await admin.Nodes.DescribeBrokersAsync())

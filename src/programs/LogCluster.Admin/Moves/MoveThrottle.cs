@@ -69,7 +69,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
         }
     }
 
-    /// <summary>Limits the moves that begin now, and those that are in progress.</summary>
+    /// <summary>Throttles the reassignments that are starting or already in progress.</summary>
     public async Task LimitAsync(IEnumerable<ReplicaMove> beginning, IEnumerable<MoveUnderWay> underWay)
     {
         if (bytesPerSecond is null)
@@ -109,8 +109,8 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
         );
 
     /// <summary>
-    /// Removes every limit of single replicas, unless another run still moves some: it removes them at its end. Somebody else's limit
-    /// of all replicas of a topic stays, and so do the rates if this run set none.
+    /// Removes the per-replica throttles, unless another run is still moving replicas and will remove them later. Topic-wide throttles set
+    /// by others are retained, as are the broker rates if this run set none.
     /// </summary>
     public async Task RemoveLimitsAsync(IReadOnlyList<MoveUnderWay> underWay)
     {

@@ -18,7 +18,7 @@ public sealed class ControllerProbe(Cluster cluster)
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// The voters with their addresses, also while they have no leader. Omits those whose address the cluster does not report.
+    /// Lists the quorum voters and their addresses, even if there is no leader. Omits voters whose address is not reported.
     /// </summary>
     public async Task<IReadOnlyList<ControllerStatus>> FindAsync()
     {
@@ -37,7 +37,9 @@ public sealed class ControllerProbe(Cluster cluster)
         ];
     }
 
-    /// <summary>Asks each controller for its state. Returns none if they cannot be reached, as when another network has them.</summary>
+    /// <summary>
+    /// Queries each controller's state directly. Empty if the controllers are unreachable, for example on a separate network.
+    /// </summary>
     public async Task<IReadOnlyList<ControllerStatus>> ProbeAsync()
     {
         var silent = await cluster.FindSilentAsync();
@@ -113,7 +115,9 @@ public sealed class ControllerProbe(Cluster cluster)
 /// <summary>A controller, and whether it responds. The id is 0 if no controller knows it.</summary>
 public sealed record ControllerStatus(int Id, PeerAddress Address, bool Responds)
 {
-    /// <summary>True if its machine says that nothing listens there. After any other failure the controller may well run.</summary>
+    /// <summary>
+    /// Whether the controller's host refused the connection. After any other failure, the controller may still be running.
+    /// </summary>
     public bool Refuses { get; init; }
 
     /// <summary>The controllers that this one knows.</summary>

@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Nodes;
 /// <summary>Reads the log directories of brokers with the sizes of their logs (KIP-113, KIP-827).</summary>
 public sealed class DirectoryClient(Cluster cluster)
 {
-    /// <summary>Asks all brokers at the same time. Omits those that do not respond, and notes the gap.</summary>
+    /// <summary>Describes the log directories of all brokers concurrently. Omits unresponsive brokers, and records them as gaps.</summary>
     public async Task<IReadOnlyList<LogDirectoryInfo>> DescribeAsync()
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
@@ -25,7 +25,7 @@ public sealed class DirectoryClient(Cluster cluster)
         return [.. directories.SelectMany(found => found)];
     }
 
-    /// <summary>The replicas of tiered logs. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
+    /// <summary>Lists the replicas of tiered logs. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
     public async Task<List<LogSize>> ListTieredAsync() =>
         [.. (await DescribeAsync().IfAllowedAsync() ?? []).SelectMany(directory => directory.Logs).Where(log => log.Tier is not null)];
 
@@ -120,13 +120,13 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
     /// </summary>
     public (long Offset, string File)? Damage { get; init; }
 
-    /// <summary>The replica moves here from another log directory of its broker.</summary>
+    /// <summary>Whether this is a future replica, which is being moved here from another log directory of the broker.</summary>
     public bool IsFuture { get; init; }
 
     /// <summary>Whether the LogCluster node truncated this log at a damaged batch during its last startup.</summary>
     public bool WasTruncated { get; init; }
 
-    /// <summary>The replica may have missed a tombstone or a transaction marker, and fetches its log again.</summary>
+    /// <summary>Whether the replica is refetching its log because it may have missed a tombstone or transaction marker.</summary>
     public bool IsRefetching { get; init; }
 
     /// <summary>The tiered storage figures; null unless the log is tiered and on a LogCluster node.</summary>
@@ -134,16 +134,16 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
 }
 
 /// <summary>The uploaded and not yet uploaded bytes of a tiered replica. Segments that are in the bucket may also be on disk.</summary>
-/// <param name="UncopiedBytesPerSecond">How fast the part that it lacks has grown in the last minutes.</param>
+/// <param name="UncopiedBytesPerSecond">How fast the data awaiting upload has grown in the last few minutes.</param>
 public sealed record TierSize(long RemoteBytes, long UncopiedBytes, long UncopiedBytesPerSecond)
 {
-    /// <summary>The trouble with the bucket, as the end of a sentence; null without any.</summary>
+    /// <summary>The object store problem, as a clause for an error message; null if there is none.</summary>
     public string? Problem { get; init; }
 
     /// <summary>Whether <c>Problem</c> delays uploads. Only the leader reports this.</summary>
     public bool IsCopyBehind { get; init; }
 
-    /// <summary>New replicas leave out what the bucket has (KIP-1023).</summary>
+    /// <summary>Whether new replicas skip the segments that are already in tiered storage (KIP-1023).</summary>
     public bool SkipsCopied { get; init; }
 
     /// <summary>Whether objects are missing from the store. <see cref="Problem"/> then names their offsets.</summary>

@@ -39,8 +39,8 @@ public sealed class NodeClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Finds out which binary each node runs, and omits the nodes that do not respond. A broker of LogCluster asks the
-    /// <paramref name="controllers"/>, so they are unknown while all brokers run Kafka, and without DESCRIBE on the cluster.
+    /// Determines which software each responding node runs. The <paramref name="controllers"/> are queried through a LogCluster broker, so
+    /// they are omitted if all brokers run Kafka. Querying them also requires DESCRIBE on the cluster.
     /// </summary>
     public async Task<Dictionary<int, NodeSoftware>> FindProgramsAsync(IEnumerable<BrokerState> brokers, List<int> controllers)
     {
@@ -72,7 +72,9 @@ public sealed class NodeClient(Cluster cluster)
         return programs;
     }
 
-    /// <summary>Removes a stopped node from the brokers and the voters. False if the cluster does not know the node.</summary>
+    /// <summary>
+    /// Unregisters a stopped node as a broker, and removes it from the controller quorum. False if the cluster does not know the node.
+    /// </summary>
     public async Task<bool> ForgetAsync(int node)
     {
         var controller = await cluster.ControllerAsync();
@@ -95,7 +97,7 @@ public sealed class NodeClient(Cluster cluster)
         return isBroker || voters.Count > 0 || wasRegistered;
     }
 
-    /// <summary>Removes a node from the brokers alone. False if it is not registered as one.</summary>
+    /// <summary>Unregisters a broker without changing the controller quorum. Returns false if the broker was not registered.</summary>
     public async Task<bool> UnregisterBrokerAsync(int node)
     {
         using var response = await (await cluster.ControllerAsync()).SendAsync(new UnregisterBrokerRequest { BrokerId = node });
@@ -105,8 +107,8 @@ public sealed class NodeClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Finds the nodes that have given up their role as a broker: the broker is fenced and silent, but the node continues as a voter. A
-    /// node that starts or stops looks the same for a moment, so this takes <paramref name="observation"/> if there is any such node.
+    /// Finds former brokers that now run only as controllers: fenced and unresponsive as brokers, but active as voters. Candidates are
+    /// rechecked after <paramref name="observation"/>, because a starting or stopping node briefly looks the same.
     /// </summary>
     public async Task<List<int>> FindFormerBrokersAsync(IEnumerable<BrokerState> brokers, TimeSpan observation)
     {
@@ -128,7 +130,7 @@ public sealed class NodeClient(Cluster cluster)
         }
     }
 
-    /// <summary>Removes the registration of a controller. Before Kafka 4.4 that is impossible.</summary>
+    /// <summary>Unregisters a controller. Returns false before Kafka 4.4, which introduced the request.</summary>
     private static async Task<bool> UnregisterControllerAsync(BrokerConnection controller, int node)
     {
         if (!controller.Supports(ApiKey.UnregisterController))
@@ -139,7 +141,9 @@ public sealed class NodeClient(Cluster cluster)
         return response.Body.ErrorCode == ErrorCode.None;
     }
 
-    /// <summary>The recent traffic of each broker that responds. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
+    /// <summary>
+    /// Fetches the recent traffic of each broker that responds. Empty on Apache Kafka, and without DESCRIBE on the cluster.
+    /// </summary>
     public async Task<List<TrafficReport>> TrafficAsync(long sinceMs, int? onlyBroker = null)
     {
         var brokers = (await DescribeBrokersAsync())
@@ -157,7 +161,5 @@ public sealed class NodeClient(Cluster cluster)
     }
 }
 
-/// <summary>
-/// A registered broker. A fenced one is out of service for the controller; a silent one does not accept connections from here.
-/// </summary>
+/// <summary>A registered broker, with whether the controller has fenced it and whether it accepts connections from this client.</summary>
 public sealed record BrokerState(BrokerInfo Info, bool IsFenced, bool Responds);

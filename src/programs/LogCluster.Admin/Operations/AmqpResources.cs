@@ -21,7 +21,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
 
     private readonly ManagementClient _api = new(cluster);
 
-    /// <summary>Lists what the caller may see, without the implicit bindings of the default exchange.</summary>
+    /// <summary>Lists the resources visible to the caller, excluding the implicit bindings of the default exchange.</summary>
     public async Task<List<Values>> ListAsync()
     {
         var path = kind == AmqpKind.Exchanges ? "declared-exchanges" : kind.Id;
@@ -33,8 +33,8 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
     }
 
     /// <summary>
-    /// Completes the given values with the current ones, or with defaults for a new resource. It validates patterns here, because the
-    /// cluster revokes a permission whose replacement it rejects.
+    /// Plans creating or updating a resource, filling omitted fields with their current values or defaults. It validates patterns here,
+    /// because the cluster revokes a permission whose replacement it rejects.
     /// </summary>
     public async Task<AmqpChange> PlanSetAsync(Values given)
     {
@@ -99,7 +99,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
             : _api.ChangeAsync("PUT", [.. PathOf(change.After).Take(3)], body);
     }
 
-    /// <summary>Finds the resource with these key values, and says what its deletion takes with it.</summary>
+    /// <summary>Finds a resource by its key fields, and returns it with warnings about what else its deletion removes.</summary>
     public async Task<(Values Resource, List<PlanWarning> Warnings)> PlanDeletionAsync(Values keys)
     {
         var found = await FindAsync(keys)

@@ -3,7 +3,7 @@ using LogCluster.Admin.Connections;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Closes connections of AMQP. Those of other users need the permission to alter the cluster.</summary>
+/// <summary>Closes AMQP connections. Closing another user's connection requires ALTER on the cluster.</summary>
 public sealed class ConnectionClosing(AdminClient admin)
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);

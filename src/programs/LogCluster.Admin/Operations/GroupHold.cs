@@ -3,13 +3,13 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Pauses a group, so that its members read nothing, or resumes it. A pause of a fan-out ends only with that fan-out.</summary>
+/// <summary>Pauses or resumes a group's consumption. A group paused by a fan-out resumes only when that fan-out ends.</summary>
 public sealed class GroupHold(AdminClient admin, string group)
 {
     /// <summary>Plans pausing or resuming the group.</summary>
-    /// <param name="isHeld">The state that the group is to have.</param>
+    /// <param name="isHeld">True to pause the group, false to resume it.</param>
     /// <param name="uncommitted">
-    /// Where the group is in partitions that have records and no commit. Without it such a pause is refused.
+    /// The position to commit in nonempty partitions without a committed offset. If null, such partitions prevent the pause.
     /// </param>
     public async Task<HoldPlan> PlanAsync(bool isHeld, OffsetPosition? uncommitted = null)
     {

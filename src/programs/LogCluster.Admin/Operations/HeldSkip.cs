@@ -2,14 +2,14 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>A <see cref="RecordSkip"/> that also works while the members run: it pauses the group, skips, and releases the group.</summary>
+/// <summary>Runs a <see cref="RecordSkip"/> on an active group: pauses the group, skips the record, and resumes the group.</summary>
 public sealed class HeldSkip(AdminClient admin, string group, TopicPartition partition, string? deadLetterTopic)
 {
     private readonly RecordSkip _skip = new(admin, group);
     private readonly GroupHold _hold = new(admin, group);
 
     /// <summary>Plans the skip, and a pause if the group is running.</summary>
-    /// <param name="offset">The record that a preview has shown; null for the usual one.</param>
+    /// <param name="offset">The record offset shown in a preview; null to let <c>RecordSkip</c> select it.</param>
     public async Task<HeldSkipPlan> PlanAsync(long? offset, CancellationToken cancellation)
     {
         var skip = await _skip.PlanAsync(partition, offset, deadLetterTopic, cancellation);
@@ -49,5 +49,5 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
     }
 }
 
-/// <summary>A skip, and the pause that it needs; null if the group is stopped or paused already.</summary>
+/// <summary>A planned record skip. <c>Hold</c> is the required pause, or null if the group is already stopped or paused.</summary>
 public sealed record HeldSkipPlan(SkipPlan Skip, HoldPlan? Hold, IReadOnlyList<PlanWarning> Warnings);

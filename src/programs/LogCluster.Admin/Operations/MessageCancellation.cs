@@ -5,7 +5,7 @@ using LogCluster.Records;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Cancels the delayed, repeating or prepared messages of an exchange that have one id, unless they become due first.</summary>
+/// <summary>Cancels an exchange's delayed, recurring or prepared messages by message id, unless they become due first.</summary>
 public sealed class MessageCancellation(AdminClient admin)
 {
     /// <summary>The maximum number of messages that a plan lists per partition. Unlisted messages with the id are also cancelled.</summary>
@@ -24,7 +24,7 @@ public sealed class MessageCancellation(AdminClient admin)
             );
     }
 
-    /// <summary>Writes a record with the action <c>cancel</c> to each partition that has such a message.</summary>
+    /// <summary>Cancels the planned messages by writing a <c>cancel</c> action record to each partition that contains any.</summary>
     public async Task ApplyAsync(CancellationPlan plan)
     {
         using var producer = await RecordProducer.CreateAsync(admin.Cluster, plan.Exchange.Topic, new());

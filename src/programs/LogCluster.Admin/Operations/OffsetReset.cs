@@ -33,7 +33,7 @@ public sealed class OffsetReset(AdminClient admin, string group)
         return await OffsetPlan.OfAsync(admin, group, wanted.Keys.Order().Select(id => OffsetMove.Between(committed, id, wanted[id])));
     }
 
-    /// <summary>Plans a move by a number of records, backwards if it is negative, within the limits of each log.</summary>
+    /// <summary>Plans shifting the group's offsets by a signed number of records, clamped to the bounds of each log.</summary>
     public async Task<OffsetPlan> PlanShiftAsync(IReadOnlyCollection<TopicPartition> selected, long by)
     {
         var partitions = await SelectAsync(selected);
@@ -47,7 +47,10 @@ public sealed class OffsetReset(AdminClient admin, string group)
         return await OffsetPlan.OfAsync(admin, group, moves) with { IsRelative = true };
     }
 
-    /// <summary>Plans a move to the first record with a key. It reads other partitions only if the key's usual ones lack it.</summary>
+    /// <summary>
+    /// Plans a reset to the first record with a key. Searches the partitions of the default partitioners first, and the rest only if
+    /// necessary.
+    /// </summary>
     public async Task<OffsetPlan> PlanToKeyAsync(
         IReadOnlyCollection<TopicPartition> selected,
         string key,
@@ -87,10 +90,10 @@ public sealed class OffsetReset(AdminClient admin, string group)
     }
 }
 
-/// <summary>The plan of a reset, an undo, a skip or a deletion of offsets, with the guard that they share. Immutable.</summary>
+/// <summary>The planned offset changes of a reset, undo, skip or deletion, and their shared precondition check. Immutable.</summary>
 public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, IReadOnlyList<PlanWarning> Warnings)
 {
-    /// <summary>The new offsets follow from the old ones, so the plan is void once the group has moved.</summary>
+    /// <summary>Whether the new offsets derive from the current offsets, so that the plan becomes invalid if those change.</summary>
     internal bool IsRelative { get; init; }
 
     internal static async Task<OffsetPlan> OfAsync(AdminClient admin, string group, IEnumerable<OffsetMove> moves)
@@ -107,7 +110,10 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
         return new(group, all, warnings);
     }
 
-    /// <summary>Throws while members would overwrite the change, and waits for open transactions that could.</summary>
+    /// <summary>
+    /// Verifies that the plan can be applied. Throws if active members could overwrite the change, and waits for pending transactional
+    /// commits.
+    /// </summary>
     internal async Task RequireApplicableAsync(AdminClient admin)
     {
         await admin.Holds.RequireChangeableAsync(Group);
@@ -117,7 +123,7 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
     }
 
     /// <summary>Returns warnings about the records that the offset changes would skip or redeliver.</summary>
-    /// <param name="queues">Null unless it is a share group.</param>
+    /// <param name="queues">The current positions of a share group; null for other groups.</param>
     private static async Task<List<PlanWarning>> ForecastAsync(
         AdminClient admin,
         List<OffsetMove> moves,

@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Operations;
 public sealed class OffsetUndo(AdminClient admin, string group)
 {
     /// <summary>Plans reverting the group's last offset reset or deletion.</summary>
-    /// <param name="expectedTimeMs">The time of the change that a preview has shown. Another change is refused.</param>
+    /// <param name="expectedTimeMs">The time of the change shown in a preview. Planning fails if the last change differs.</param>
     public async Task<UndoPlan> PlanAsync(long? expectedTimeMs, CancellationToken cancellation)
     {
         var change = await new OffsetHistory(admin, group, cancellation).FindUndoableAsync();
@@ -44,5 +44,5 @@ public sealed class OffsetUndo(AdminClient admin, string group)
     }
 }
 
-/// <summary>The change that an undo takes back, and the moves that do so.</summary>
+/// <summary>The offset change to revert, and the plan that reverts it.</summary>
 public sealed record UndoPlan(OffsetChange Change, OffsetPlan Offsets);

@@ -5,11 +5,11 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Begins to move partitions to the brokers of a list, or cancels such a move. The controller completes it.</summary>
+/// <summary>Starts or cancels the reassignment of partitions to a list of brokers. The controller completes the reassignment.</summary>
 public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPartition> partitions)
 {
     /// <summary>Plans a reassignment, and rejects it if it could never complete.</summary>
-    /// <param name="brokers">The new replicas, the preferred leader first. None keeps the current ones.</param>
+    /// <param name="brokers">The new replicas, preferred leader first; empty to retain the current replicas.</param>
     public async Task<PartitionMovePlan> PlanAsync(IReadOnlyList<int> brokers)
     {
         var (layout, _) = await LayoutReader.ReadAsync(admin);

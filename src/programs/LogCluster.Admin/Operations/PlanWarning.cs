@@ -4,10 +4,10 @@ using LogCluster.Admin.Transactions;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Something that a person should know before a plan is applied. Wording has the sentence for each kind. Immutable.</summary>
+/// <summary>A warning to show before a plan is applied. <c>WarningText</c> provides the message for each kind. Immutable.</summary>
 public abstract record PlanWarning
 {
-    /// <summary>The only warning that blocks a plan: applying it fails while the members run.</summary>
+    /// <summary>The group has active members, so applying the plan fails. This is the only warning that blocks a plan.</summary>
     public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
 
     /// <summary>The operation pauses the group for a moment, and first commits the log start in partitions without a commit.</summary>
@@ -26,7 +26,9 @@ public abstract record PlanWarning
 
     public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning
     {
-        /// <summary>A queue has acknowledged some of the skipped records already, and does not say which.</summary>
+        /// <summary>
+        /// Whether the skipped count is only an upper bound, because the queue does not report which records it has already acknowledged.
+        /// </summary>
         public bool MaySkipFewer { get; init; }
     }
 
@@ -44,7 +46,7 @@ public abstract record PlanWarning
     /// <param name="IsPartial">Some leaders do not respond, so their records are not counted.</param>
     public sealed record RecordsDeleted(long Count, int PartitionCount, bool IsPartial = false) : PlanWarning
     {
-        /// <summary>The cluster has a backup, so a <see cref="TopicInBackup"/> follows for each topic.</summary>
+        /// <summary>Whether the cluster has a backup, in which case a <see cref="TopicInBackup"/> warning follows for each topic.</summary>
         public bool HasBackup { get; init; }
     }
 
@@ -77,7 +79,7 @@ public abstract record PlanWarning
     public sealed record RecordsRepeated(string Topic) : PlanWarning;
 
     /// <summary>
-    /// With an authorizer: the writers of a dead-letter topic may have no permission on the origins that its records name.
+    /// The redrive targets come from record headers, whose writers may lack permission on those topics. Reported only with an authorizer.
     /// </summary>
     public sealed record OriginsFromHeaders(string DeadLetterTopic, IReadOnlyList<string> Origins) : PlanWarning;
 
@@ -113,10 +115,10 @@ public abstract record PlanWarning
 
     public sealed record MessageParked(IReadOnlyList<string> Queues) : PlanWarning;
 
-    /// <summary>A redrive leaves these messages, because only their publishers say where they came from.</summary>
+    /// <summary>The redrive skips messages whose origin is known only from headers that their publishers set.</summary>
     public sealed record OriginsUnverified(long Count) : PlanWarning;
 
-    /// <summary>The broker delivers these redriven messages, but Qpid JMS returns them by default, because they have expired.</summary>
+    /// <summary>Some redriven messages have expired. The broker delivers them, but Qpid JMS returns them by default.</summary>
     public sealed record MessagesExpired(long Count) : PlanWarning;
 
     public sealed record LoginEnds(string User) : PlanWarning;

@@ -6,7 +6,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Creates a durable queue of AMQP. On a topic, or in a cluster without AMQP, it creates a share group.</summary>
+/// <summary>Creates a durable AMQP queue, or a share group if a topic is specified or the cluster has no AMQP.</summary>
 public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
@@ -86,7 +86,7 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 }
 
 /// <summary>A queue to create.</summary>
-/// <param name="Vhost">Null for the default one, and empty for a share group.</param>
+/// <param name="Vhost">The virtual host; null for the default, and empty for a share group.</param>
 /// <param name="Topic">The topic of a share group, which need not exist. The group begins at its first record.</param>
 /// <param name="Settings">The arguments of an AMQP queue, or the settings of a share group.</param>
 /// <param name="Bindings">Each as EXCHANGE or EXCHANGE:KEY.</param>

@@ -160,9 +160,9 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     }
 }
 
-/// <summary>The messages that a queue would lose now, and whether its consumers must be paused for that.</summary>
+/// <summary>A planned purge or move: the number of messages to remove, and whether consumers must be paused.</summary>
 public sealed record EmptyingPlan(long Count, bool Pauses, IReadOnlyList<PlanWarning> Warnings)
 {
-    /// <summary>The topics of both queues.</summary>
+    /// <summary>The names and ids of the source and target queues' topics.</summary>
     internal List<(string Name, Uuid Id)> TopicIds { get; init; } = [];
 }

@@ -4,13 +4,13 @@ using LogCluster.Admin.Positions;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Counts what a reset does to a share group, which may have acknowledged records above its start offset. LogCluster forgets those only in
-/// a reset backwards. Apache Kafka does so in every reset, and does not say where they lie.
+/// Predicts the effect of an offset reset on a share group, which may have acknowledged records above its start offset. LogCluster discards
+/// those acknowledgements only in a backward reset. Apache Kafka discards them in every reset, and does not report their offsets.
 /// </summary>
 internal static class QueueForecast
 {
     /// <summary>Returns warnings about the records that a share group reset skips or redelivers.</summary>
-    /// <param name="moves">Each has both offsets.</param>
+    /// <param name="moves">The offset changes, each with an old and a new offset.</param>
     /// <param name="queues">The positions of the group, with their outlines.</param>
     /// <param name="ends">The end offsets of the logs.</param>
     public static IEnumerable<PlanWarning> Of(

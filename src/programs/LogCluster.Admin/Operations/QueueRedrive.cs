@@ -12,7 +12,7 @@ namespace LogCluster.Admin.Operations;
 /// Runs a <see cref="Redrive"/> of a queue's dead letters, and removes them from that queue. For a share group with a dead-letter topic, it
 /// redrives the records that the group dead-lettered.
 /// </summary>
-/// <param name="filter">Its origin is a topic.</param>
+/// <param name="filter">Selects the dead letters. It identifies the origin by topic name.</param>
 public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterFilter filter)
 {
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
@@ -51,7 +51,9 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         return count;
     }
 
-    /// <summary>Throws if the user has named a queue instead of its dead-letter queue, which would seem to be empty.</summary>
+    /// <summary>
+    /// Throws if the user named the source queue instead of its dead-letter queue, because the redrive would misleadingly find nothing.
+    /// </summary>
     private async Task RejectSourceQueueAsync()
     {
         if (queue.IsDeclared && await new ManagementClient(admin.Cluster).FindQueueAsync(queue.Vhost, $"{queue.Name}.DLQ") is { } own)

@@ -14,7 +14,7 @@ namespace LogCluster.Admin.Operations;
 public sealed class RecordSkip(AdminClient admin, string group)
 {
     /// <summary>Selects the record to skip, and plans the offset change.</summary>
-    /// <param name="offset">The record to skip; null for the usual one. Unless it is a share group, that must be the next record.</param>
+    /// <param name="offset">The record to skip; null for the default. Only a share group can skip a record other than its next.</param>
     public async Task<SkipPlan> PlanAsync(TopicPartition partition, long? offset, string? deadLetterTopic, CancellationToken cancellation)
     {
         var isQueue = (await admin.Groups.DescribeAsync(group)).IsQueue;
@@ -53,7 +53,9 @@ public sealed class RecordSkip(AdminClient admin, string group)
     }
 
     /// <summary>Selects the share group record to skip.</summary>
-    /// <param name="isByLeader">The queue leader skips the record. Only it can reach into a backlog with priorities.</param>
+    /// <param name="isByLeader">
+    /// Whether the queue leader performs the skip. Only the leader can skip within a priority queue's backlog.
+    /// </param>
     internal async Task<ConsumedRecord> ChooseInQueueAsync(
         TopicPartition partition,
         long? offset,
@@ -113,7 +115,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
     }
 }
 
-/// <summary>The record that a group skips, the topic for its copy if there is one, and the move past it.</summary>
+/// <summary>A planned skip: the record, the optional dead-letter topic for its copy, and the offset change.</summary>
 public sealed record SkipPlan(ConsumedRecord Record, TopicInfo? DeadLetters, OffsetPlan Offsets)
 {
     /// <summary>Whether the group is a share group, which discards the record without an offset change.</summary>

@@ -7,11 +7,11 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Sends dead letters back, each once. A transaction would not do: share groups read aborted records by default. So it notes each chunk in
-/// the <see cref="RedriveLedger"/> first, and after an interruption it looks into the targets for the records that did arrive. It is a
-/// member of the ledger's group meanwhile, which makes a second redrive wait. A letter that its target refuses stays open.
+/// Resends each dead letter once. It avoids transactions, because share groups read aborted records by default. Instead, it records each
+/// chunk in the <see cref="RedriveLedger"/> before sending, and checks the targets for delivered records after an interruption. Membership
+/// in the ledger's group makes concurrent redrives wait. Rejected dead letters remain pending.
 /// </summary>
-/// <param name="target">Null sends each record to its origin.</param>
+/// <param name="target">The target topic; null to send each record to its origin.</param>
 public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? target) : IDisposable
 {
     private const int ChunkSize = 500;
@@ -28,7 +28,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     private long _refusedCount;
     private long _sentCount;
 
-    /// <summary>The number of pointers whose records the origin no longer has.</summary>
+    /// <summary>The number of dead letters that only reference an original record that no longer exists.</summary>
     private long _goneCount;
 
     private long WallClockMs => admin.Cluster.Time.WallClockMs();
@@ -41,9 +41,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 + $"The first is at offset {offset} of {partition}. {reason}"
             : "";
 
-    /// <summary>
-    /// Counts the dead letters that are left to send. Refuses if one has no target, or its target is unknown or not trusted.
-    /// </summary>
+    /// <summary>Plans the redrive by counting the pending dead letters. Throws if any target is missing, unknown or untrusted.</summary>
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
     {
         // Counting reads the whole topic, so a mistyped target is refused first.
@@ -212,5 +210,5 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         target ?? letter.Topic ?? throw new AdminException($"Dead letter {letter.Record.Address} does not name its origin.");
 }
 
-/// <summary>The kinds of dead letters that a redrive has not sent back yet.</summary>
+/// <summary>A planned redrive: the pending dead letter counts by origin, group and reason, and any warnings.</summary>
 public sealed record RedrivePlan(IReadOnlyList<DeadLetterCount> Open, IReadOnlyList<PlanWarning> Warnings);

@@ -23,7 +23,7 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
 
     public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
 
-    /// <summary>The present values of the keys to change; null for a key without one. It omits keys that may hold secrets.</summary>
+    /// <summary>Reads the present values of the keys to change; null for a key without one. It omits keys that may hold secrets.</summary>
     public async Task<Dictionary<string, string?>> ReadShownAsync(IReadOnlyList<ConfigChange> changes)
     {
         string[] keys = [.. changes.Select(change => change.Name)];
@@ -62,7 +62,7 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
         return topic.Partitions.Count(partition => partition.InSync.Count < Math.Min(inSyncMin, partition.Replicas.Count));
     }
 
-    /// <summary>Counts the records that are older than a retention time; null if that is no number, or a leader does not respond.</summary>
+    /// <summary>Counts the records older than a retention time; null if the value is not a number or a leader does not respond.</summary>
     private async Task<long?> CountExpiringAsync(string? retention)
     {
         if (!long.TryParse(retention, NumberStyles.None, CultureInfo.InvariantCulture, out var retentionMs))
@@ -76,7 +76,9 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
     }
 }
 
-/// <summary>The settings to change. A caller that shows no preview creates it from these alone, and so waits for no leader.</summary>
+/// <summary>
+/// The settings to change. Callers without a preview construct the plan directly, to avoid waiting for partition leaders.
+/// </summary>
 public sealed record SettingsPlan(IReadOnlyList<ConfigChange> Changes)
 {
     public IReadOnlyList<PlanWarning> Warnings { get; init; } = [];

@@ -24,7 +24,10 @@ public sealed class StoreAdoption(AdminClient admin, NodeId broker)
             ?.FirstOrDefault(directory => directory.Broker == broker && directory.StoreProblem is not null)
             ?.StoreProblem;
 
-    /// <summary>Waits until the broker has written a new marker. After a timeout, restores the previous store id and throws.</summary>
+    /// <summary>
+    /// Requests the adoption, and waits until the broker has written a new marker to the store. After a timeout, restores the previous
+    /// store id and throws.
+    /// </summary>
     public async Task ApplyAsync()
     {
         var previous = StoreIdSetting.IdOf(await ReadAsync(StoreIdSetting.Key));

@@ -48,7 +48,7 @@ public sealed class TopicDeletion(AdminClient admin)
         };
     }
 
-    /// <summary>The AMQP queues that would go with these topics. It waits for no leader.</summary>
+    /// <summary>Finds the AMQP queues that would be deleted with these topics, without waiting for partition leaders.</summary>
     public async Task<List<PlanWarning.TopicOfQueue>> FindQueuesAsync(IReadOnlyList<TopicInfo> topics)
     {
         var queues = (await new ManagementClient(admin.Cluster).StorageAsync()).ToLookup(queue => queue.Topic, StringComparer.Ordinal);
@@ -81,7 +81,7 @@ public sealed class TopicDeletion(AdminClient admin)
     }
 }
 
-/// <summary>The topics to delete. A caller that shows no preview creates it from these alone, and so waits for no leader.</summary>
+/// <summary>The topics to delete. Callers without a preview construct the plan directly, to avoid waiting for partition leaders.</summary>
 public sealed record DeletionPlan(IReadOnlyList<TopicInfo> Topics)
 {
     public IReadOnlyList<TopicExtent> Extents { get; init; } = [];

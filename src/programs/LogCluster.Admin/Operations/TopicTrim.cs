@@ -101,7 +101,7 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     internal IReadOnlyList<TopicPartition> Stalled { get; init; } = [];
 }
 
-/// <summary>The number of partitions that were to be trimmed, and the reason for each that was not.</summary>
+/// <summary>The result of a trim: the number of partitions attempted, and the error for each failed partition.</summary>
 public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPartition, string> Failed)
 {
     public void RequireComplete()

@@ -3,7 +3,7 @@ using LogCluster.Admin.Transactions;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Has the coordinator abort the open transaction of an id, which fences its producer.</summary>
+/// <summary>Aborts the open transaction of a transactional id through its coordinator, which fences the producer.</summary>
 public sealed class TransactionAbort(AdminClient admin)
 {
     /// <summary>Finds the open transaction of a transactional id, and plans its abort.</summary>

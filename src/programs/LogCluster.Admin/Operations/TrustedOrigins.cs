@@ -7,16 +7,19 @@ using LogCluster.Admin.Exchanges;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// The topics that a redrive may read and write because a header says so. Any writer of a dead-letter topic can forge that header, and the
-/// redrive has the permissions of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
-/// dead-letter topic, the settings of an exchange, or AMQP's way from that queue to this one. A target whose owner has lost a permission
-/// does not count. Immutable.
+/// Decides which origin topics named in dead-letter headers a redrive may access. Any writer can forge those headers, and the redrive runs
+/// with an operator's permissions. With an authorizer, an origin therefore requires confirmation: from the operator, the dead-letter topic
+/// name, exchange settings, or an AMQP dead-letter route. Routes whose owner has lost a permission are ignored. Immutable.
 /// </summary>
-/// <param name="confirmed">Null trusts all.</param>
-/// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any permission on that of a topic.</param>
+/// <param name="confirmed">The confirmed origin topics; null to trust all origins.</param>
+/// <param name="trustsName">
+/// Whether the topic name can confirm an origin. False for AMQP queues, which clients name without any topic permission.
+/// </param>
 internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed, bool trustsName)
 {
-    /// <summary>Whether record headers select among the trusted origins, on which the headers' writers may have no permission.</summary>
+    /// <summary>
+    /// Whether to warn that record headers select the origins, although their writers may lack permission on those topics.
+    /// </summary>
     public bool RestsOnHeaders => confirmed is not null;
 
     public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
@@ -44,8 +47,10 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
             : new(query.Topic, [.. ofExchanges], trustsName: true);
     }
 
-    /// <summary>Throws <see cref="AdminException"/> for an origin that only a header names.</summary>
-    /// <param name="target">Where its records go. WRITE is enough to bind a topic, so an exchange confirms no copy out of it.</param>
+    /// <summary>Verifies that an origin is trusted, and otherwise throws <see cref="AdminException"/>.</summary>
+    /// <param name="target">
+    /// The destination topic. An exchange confirms only redrives back to the origin, because binding a topic requires only WRITE.
+    /// </param>
     public void Require(string origin, string target)
     {
         var isConfirmed = confirmed is null || (target == origin && confirmed.Contains(origin));

@@ -35,7 +35,7 @@ public sealed class UserChange(AdminClient admin, string user)
     }
 
     /// <summary>Creates, updates or deletes the user as planned.</summary>
-    /// <param name="password">A deletion needs none.</param>
+    /// <param name="password">The new password; ignored for a deletion.</param>
     public Task ApplyAsync(UserPlan plan, string password = "") =>
         plan.Action == UserAction.Delete ? admin.Users.DeleteAsync(user)
         : password.Length > 0 ? SetPasswordAsync(password)
@@ -54,10 +54,10 @@ public sealed class UserChange(AdminClient admin, string user)
     }
 }
 
-/// <summary>A change of a user that the cluster's state allows.</summary>
+/// <summary>A validated plan to create, update or delete a user, with its warnings.</summary>
 public sealed record UserPlan(UserAction Action, IReadOnlyList<PlanWarning> Warnings);
 
-/// <summary>The changes of a user.</summary>
+/// <summary>The operations that can be applied to a user.</summary>
 public enum UserAction
 {
     Create,

@@ -18,7 +18,7 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
     public static string[] KeysOf(ResourceName work) =>
         work.IsTopic ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys] : [DeadLetterClient.TopicKey];
 
-    /// <summary>Finds the ownerless work. The plan is empty without an authorizer, and on Apache Kafka.</summary>
+    /// <summary>Finds the background deliveries that have no owner. The plan is empty without an authorizer, and on Apache Kafka.</summary>
     public async Task<TakeoverPlan> PlanAsync()
     {
         var settings = await admin.Configs.DescribeAsync(work, withDocumentation: false, KeysOf(work));
@@ -50,5 +50,5 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
     }
 }
 
-/// <summary>The topics whose work gets an owner, and the settings that name them.</summary>
+/// <summary>A planned takeover: the topics of the ownerless deliveries, and the settings to reapply.</summary>
 public sealed record TakeoverPlan(IReadOnlyCollection<string> Topics, IReadOnlyList<ConfigChange> Repetitions);

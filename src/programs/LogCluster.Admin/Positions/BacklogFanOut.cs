@@ -6,8 +6,8 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Positions;
 
 /// <summary>
-/// Spreads the backlog of a group over a wider topic. The group is paused meanwhile, so newer records of a key do not overtake. An exchange
-/// copies the records, and its <c>exchange.source</c> is the only state: any client can continue after any step. Throws
+/// Spreads a group's backlog over a topic with more partitions. The group is paused meanwhile, so newer records of a key do not overtake.
+/// An exchange copies the records, and its <c>exchange.source</c> is the only state: any client can continue after any step. Throws
 /// <see cref="AdminException"/>.
 /// </summary>
 public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
@@ -19,7 +19,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
 
     private readonly ExchangeClient _exchanges = new(admin);
 
-    /// <summary>The wider topic, and the group of the consumers that drain it.</summary>
+    /// <summary>The name of both the fan-out topic and the consumer group that drains it.</summary>
     public string Target { get; } = topic + SuffixOf(group);
 
     private string ExchangeName => Target + CopierSuffix;
@@ -40,7 +40,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         return read.FirstOrDefault(name => topics.ContainsKey(name + suffix));
     }
 
-    /// <summary>The exchange of a fan-out that has begun; null without one.</summary>
+    /// <summary>Finds the exchange that copies the backlog; null if no fan-out is in progress.</summary>
     public async Task<ExchangeInfo?> FindAsync() =>
         await _exchanges.FindAsync([ExchangeName]) switch
         {
@@ -86,7 +86,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         return new(topic, [.. ranges]);
     }
 
-    /// <summary>Creates the target, pauses the group, and makes the cluster copy.</summary>
+    /// <summary>Starts the fan-out: creates the target topic, pauses the group, and creates the exchange that copies the backlog.</summary>
     public async Task<ExchangeInfo> BeginAsync(int partitionCount)
     {
         var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
@@ -144,8 +144,8 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     }
 
     /// <summary>
-    /// Finds how far the fan-out has come. Throws if the group has moved or a topic was replaced, because a hand-back would then skip or
-    /// repeat records.
+    /// Measures the fan-out's progress. Throws if the group's offsets changed or a topic was recreated, because finishing would then skip
+    /// or repeat records.
     /// </summary>
     public async Task<FanOutProgress> MeasureAsync(ExchangeInfo exchange)
     {
@@ -177,8 +177,8 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     }
 
     /// <summary>
-    /// Moves the group past its backlog, and ends the fan-out. It measures once more, and throws unless <see cref="MeasureAsync"/> says
-    /// that it is done.
+    /// Advances the group past its backlog, and finishes the fan-out. Throws unless <see cref="MeasureAsync"/> confirms that the target is
+    /// drained.
     /// </summary>
     public async Task HandBackAsync(ExchangeInfo exchange)
     {
@@ -204,7 +204,9 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         return [.. source.Ranges.Select((_, index) => committed.TryGetValue(new(topic, index), out var own) ? own.Offset : -1)];
     }
 
-    /// <summary>Moves the group to an offset of each range, but never backwards.</summary>
+    /// <summary>
+    /// Advances the group to the offset that <c>offsetOf</c> selects from each backlog range. Offsets never move backwards.
+    /// </summary>
     private async Task MoveGroupAsync(ExchangeSource source, Func<(long From, long To), long> offsetOf)
     {
         var commits = await FindCommitsAsync(source);
@@ -241,7 +243,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     }
 }
 
-/// <summary>A group cannot be released or fanned out, because a fan-out of this topic holds it.</summary>
+/// <summary>Thrown when a group cannot be resumed or fanned out because it is paused for a fan-out in progress.</summary>
 public sealed class HeldForFanOutException(string group, string topic)
     : AdminException($"Group {group} is paused for a fan-out of {topic}, which you must finish or cancel first.")
 {
@@ -250,8 +252,8 @@ public sealed class HeldForFanOutException(string group, string topic)
     public string Topic => topic;
 }
 
-/// <summary>How far a fan-out is, in offsets.</summary>
-/// <param name="Lost">Retention deleted them before they were copied.</param>
+/// <summary>The progress of a fan-out, counted in offsets.</summary>
+/// <param name="Lost">The offsets that retention deleted before they were copied.</param>
 /// <param name="WaitReason">Why the copying waits; null if it does not.</param>
 public sealed record FanOutProgress(long Uncopied, long Copied, long Drained, long Lost, string? WaitReason)
 {

@@ -4,19 +4,19 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Positions;
 
 /// <summary>
-/// Gives each partition that a group reads a commit before the group is paused. A member that gets a partition without one back begins at
-/// its <c>auto.offset.reset</c>, by default the end, and so skips all that was written during the pause.
+/// Determines initial offsets for uncommitted partitions before a group is paused. Without them, a resumed member applies
+/// <c>auto.offset.reset</c>, which by default skips all records written during the pause.
 /// </summary>
 internal sealed class FirstCommits(AdminClient admin, string group)
 {
-    /// <summary>A member that has just begun commits by itself within this time: twice the default of auto.commit.interval.ms.</summary>
+    /// <summary>How long to wait for a new member's first commit: twice the default of auto.commit.interval.ms.</summary>
     private static readonly TimeSpan FirstCommitTimeMax = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Finds the offsets to commit. In an empty partition that is its start. Elsewhere only the member knows where it is, so this throws
-    /// <see cref="AdminException"/> unless the caller says it.
+    /// Finds the initial offsets to commit, using the log start for empty partitions. For other partitions only the member knows its
+    /// position, so this throws <see cref="AdminException"/> unless the caller supplies it.
     /// </summary>
-    /// <param name="positionIn">Where the group is in a topic that has records and no commit; null if the caller does not know.</param>
+    /// <param name="positionIn">Returns the group's position in a nonempty topic without a commit; null if unknown.</param>
     public async Task<Dictionary<TopicPartition, long>> PlanAsync(Func<string, OffsetPosition?> positionIn)
     {
         using var notice = admin.Cluster.Waits.Begin(() => $"the first commits of {group}");

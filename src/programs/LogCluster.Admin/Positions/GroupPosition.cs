@@ -3,10 +3,10 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Positions;
 
-/// <summary>Reads the records that a group gets next, without moving it.</summary>
+/// <summary>Reads the records that a group will consume next, without changing its offsets.</summary>
 public sealed class GroupPosition(AdminClient admin, string group, CancellationToken cancellation)
 {
-    /// <summary>The next committed records of each partition. Without a commit those are the first of the log.</summary>
+    /// <summary>Reads the group's next committed records in each partition, from the log start if the group has no offset there.</summary>
     public async IAsyncEnumerable<ConsumedRecord> PeekAsync(Func<TopicPartition, bool> isWanted, int countPerPartition)
     {
         var lags = (await admin.Lag.MeasureAsync([await admin.Groups.DescribeAsync(group)]))[0].Partitions;

@@ -5,7 +5,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Positions;
 
-/// <summary>Follows one group through the records of <c>__consumer_offsets</c>: its offsets, its members, and their partitions.</summary>
+/// <summary>Reconstructs one group's offsets, members and assignments by replaying <c>__consumer_offsets</c>.</summary>
 internal sealed class GroupReplay(string group)
 {
     private readonly Dictionary<TopicPartition, OffsetCommitValue> _offsets = [];
@@ -13,7 +13,9 @@ internal sealed class GroupReplay(string group)
     /// <summary>The client of each member id.</summary>
     private readonly Dictionary<string, string> _clients = new(StringComparer.Ordinal);
 
-    /// <summary>The member id, by the name of the topic in a classic group, and by its id in a consumer group.</summary>
+    /// <summary>
+    /// The id of the member that owns each partition. Keys contain the topic name for classic groups, and the topic id for consumer groups.
+    /// </summary>
     private readonly Dictionary<TopicPartition, string> _owners = [];
 
     /// <summary>Applies a record, and returns the change if it moves an offset of the group.</summary>

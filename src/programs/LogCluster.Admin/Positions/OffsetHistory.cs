@@ -6,8 +6,8 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Admin.Positions;
 
 /// <summary>
-/// The past of a group's offsets. Commits come from <c>__consumer_offsets</c>, as far as compaction has left them. A coordinator of
-/// LogCluster also keeps the last resets and deletions, with their callers.
+/// Reads the history of a group's offsets. Commits come from the records of <c>__consumer_offsets</c> that compaction has retained.
+/// LogCluster coordinators also store recent resets and deletions, with their callers.
 /// </summary>
 public sealed class OffsetHistory(AdminClient admin, string group, CancellationToken cancellation)
 {
@@ -16,7 +16,7 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
 
     private const int StepMsMax = 3_000;
 
-    /// <summary>All known resets and deletions, and the last commits, oldest first.</summary>
+    /// <summary>Reads all known resets and deletions, and the last commits, oldest first.</summary>
     /// <returns>Without the permission to read <c>__consumer_offsets</c>, it lacks the commits.</returns>
     public async Task<(List<OffsetChange> Changes, bool HasCommits)> ReadAsync(int commitsMax)
     {
@@ -47,7 +47,7 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
     }
 
     /// <summary>
-    /// The last reset or deletion, without the topics that are gone. Throws <see cref="AdminException"/> unless it can be undone.
+    /// Finds the last offset reset or deletion, excluding deleted topics. Throws <see cref="AdminException"/> unless it can be undone.
     /// </summary>
     internal async Task<OffsetChange> FindUndoableAsync()
     {
@@ -80,8 +80,8 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
     }
 
     /// <summary>
-    /// Merges two steps of the same offset change. A large deletion takes several steps, and an undo may delete before it commits.
-    /// Otherwise the later change counts.
+    /// Merges two steps of the same offset change, or returns the later change if they are unrelated. A large deletion has several steps,
+    /// and an undo may delete before it commits.
     /// </summary>
     private static OffsetChange? Join(OffsetChange? earlier, OffsetChange later)
     {
@@ -101,7 +101,9 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
             .Select(OffsetChange.Of)
             .ToList();
 
-    /// <summary>Joins the records of one request. Omits commits that move nothing.</summary>
+    /// <summary>
+    /// Reads offset changes from <c>__consumer_offsets</c>, merging the records of each request. Omits commits that change no offset.
+    /// </summary>
     private async IAsyncEnumerable<OffsetChange> ReadLoggedAsync()
     {
         var (replay, moves) = (new GroupReplay(group), new List<OffsetMove>());
@@ -125,8 +127,8 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
     }
 }
 
-/// <summary>Offsets of a group that moved together. Immutable.</summary>
-/// <param name="Caller">Null if it is unknown.</param>
+/// <summary>One commit, reset or deletion of a group's offsets. Immutable.</summary>
+/// <param name="Caller">The client that made the change; null if unknown.</param>
 public sealed record OffsetChange(long TimeMs, ChangeKind Kind, string? Caller, IReadOnlyList<OffsetMove> Moves, bool IsQueue = false)
 {
     internal static OffsetChange Of(OffsetChangeValue noted) =>
@@ -147,7 +149,7 @@ public sealed record OffsetChange(long TimeMs, ChangeKind Kind, string? Caller, 
 }
 
 /// <summary>
-/// The move in one partition. Null stands for no offset, or an unknown one. Metadata, topic id and epoch are the former offset's.
+/// An offset change in one partition. A null offset is absent or unknown. The metadata, topic id and epoch belong to the old offset.
 /// </summary>
 public sealed record OffsetMove(
     TopicPartition Partition,

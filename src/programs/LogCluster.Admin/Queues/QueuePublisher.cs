@@ -5,8 +5,8 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Queues;
 
 /// <summary>
-/// Publishes to a queue. A declared one gets its messages as from a client of AMQP, so its permissions and its length limit count. One
-/// caller at a time, which disposes it.
+/// Publishes messages to a queue. For an AMQP queue, permissions and length limits apply as for any AMQP client. Not thread-safe; the
+/// caller disposes it.
 /// </summary>
 public sealed class QueuePublisher(AdminClient admin, QueueInfo queue, IReadOnlyList<KeyValuePair<string, string>> headers) : IDisposable
 {
@@ -31,7 +31,7 @@ public sealed class QueuePublisher(AdminClient admin, QueueInfo queue, IReadOnly
         );
     }
 
-    /// <summary>Completes when the queue has all messages.</summary>
+    /// <summary>Sends any buffered messages, and waits until they are acknowledged.</summary>
     public Task FlushAsync() => _producer?.FlushAsync() ?? Task.CompletedTask;
 
     public void Dispose() => _producer?.Dispose();

@@ -6,8 +6,8 @@ using LogCluster.Admin.Groups;
 namespace LogCluster.Admin.Queues;
 
 /// <summary>
-/// Finds the queues that the caller may see: those that AMQP has declared, and all other share groups. A null virtual host stands for all
-/// of them, and an empty one for the share groups. Throws <see cref="AdminException"/>.
+/// Finds the AMQP queues and other share groups visible to the caller. A null virtual host selects all queues, and an empty name selects
+/// only share groups. Throws <see cref="AdminException"/>.
 /// </summary>
 public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellation)
 {
@@ -120,7 +120,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
     }
 }
 
-/// <summary>A queue at one moment, whichever protocol reads it. Immutable.</summary>
+/// <summary>A snapshot of an AMQP queue or a share group. Immutable.</summary>
 /// <param name="Vhost">Empty for a share group that AMQP has not declared.</param>
 /// <param name="Group">Null for a temporary queue, which has no topic either.</param>
 /// <param name="Diagnosed">Null for a temporary queue, and if the caller may not describe the group.</param>
@@ -140,7 +140,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
 
     public string? Policy { get; init; }
 
-    /// <summary>Its dead-letter exchange, if that does not exist.</summary>
+    /// <summary>The name of the queue's dead-letter exchange if that exchange does not exist; otherwise null.</summary>
     public string? MissingExchange { get; init; }
 
     internal LengthLimit Limit { get; init; }
@@ -180,14 +180,17 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
         Group
         ?? throw new AdminException($"The queue {Name} is temporary, so it has no log. It can only be published to, purged and deleted.");
 
-    /// <summary>The topic that takes its messages. Throws <see cref="AdminException"/> unless it has exactly one.</summary>
+    /// <summary>
+    /// Returns the topic that stores the queue's messages. Throws <see cref="AdminException"/> unless the queue has exactly one topic.
+    /// </summary>
     public string RequireTopic() =>
         Topics is [var only]
             ? only
             : throw new AdminException($"The queue {RequireGroup()} reads {Plural.Of(Topics.Length, "topic")}, not one.");
 
     /// <summary>
-    /// The partition that needs help most, or the one with this index. Throws <see cref="AdminException"/> if none is open.
+    /// Returns the partition with the given index, or by default the partition with the worst status. Throws <see cref="AdminException"/>
+    /// if no matching partition has pending messages.
     /// </summary>
     public TopicPartition RequireOpenPartition(int? index = null)
     {

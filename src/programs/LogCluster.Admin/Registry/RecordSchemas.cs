@@ -7,11 +7,12 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Admin.Registry;
 
-/// <summary>Decodes keys and values that name a schema, and encodes JSON. It remembers the schemas. Used by one caller at a time.</summary>
+/// <summary>Converts schema-encoded keys and values to and from JSON, and caches the schemas. Not thread-safe.</summary>
 public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
 {
     /// <summary>
-    /// The limit for failed schema lookups. Plain numbers also begin with a zero, so each record of a topic may seem to have another id.
+    /// The limit for failed schema lookups. Binary integers can also begin with the zero magic byte, so every record may appear to have a
+    /// different schema id.
     /// </summary>
     private const int MissesMax = 1_000;
 
@@ -33,7 +34,8 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
     private bool _hasNoRegistry;
 
     /// <summary>
-    /// Adds the content of key and value. It never fails: bytes that do not decode get the reason. Without a registry it adds nothing.
+    /// Returns the record with its key and value decoded. Decoding errors are stored in the result instead of thrown. Without a registry,
+    /// schema-encoded data remains undecoded.
     /// </summary>
     public async ValueTask<ConsumedRecord> DecodeAsync(ConsumedRecord record)
     {
@@ -51,10 +53,11 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
     }
 
     /// <summary>
-    /// Returns a function from JSON to the bytes of a key or a value, with the id before them. It throws <see cref="SchemaException"/>.
+    /// Returns an encoder that converts JSON to a key or value prefixed with the schema id. The encoder throws
+    /// <see cref="SchemaException"/>.
     /// </summary>
     /// <param name="choice">
-    /// An id, a subject for its latest version, or "latest" for that of the topic's subject. #NAME may follow, for a message of Protobuf.
+    /// A schema id, a subject (its latest version), or "latest" for the topic's subject. Append #NAME to select a Protobuf message.
     /// </param>
     public async Task<Func<byte[], byte[]>> OpenEncoderAsync(string topic, bool isKey, string choice)
     {

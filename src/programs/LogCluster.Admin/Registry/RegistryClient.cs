@@ -7,12 +7,16 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Admin.Registry;
 
-/// <summary>Calls any registry with Confluent's API. A refusal is a <see cref="RegistryException"/>. Calls may overlap.</summary>
+/// <summary>
+/// A client for any Confluent-compatible schema registry. Rejected requests throw <see cref="RegistryException"/>. Calls may overlap.
+/// </summary>
 public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
 {
     public const string Latest = "latest";
 
-    /// <summary>The cluster's own registry, through Kafka's protocol. So it needs neither another address nor another login.</summary>
+    /// <summary>
+    /// Creates a client for the cluster's built-in registry. It uses the Kafka protocol, so it requires no separate address or credentials.
+    /// </summary>
     internal static RegistryClient Of(Cluster cluster) =>
         new(async call =>
         {
@@ -41,7 +45,9 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
     public Task<SchemaSource> ReadAsync(SchemaTag tag) =>
         CallAsync("GET", $"/schemas/{(tag.Guid is null ? "ids" : "guids")}/{tag}", SchemaSource.From);
 
-    /// <summary>The latest version; null without a registry, the subject or the permission to it.</summary>
+    /// <summary>
+    /// Returns a subject's latest version; null if there is no registry, the subject does not exist, or access is denied.
+    /// </summary>
     public async Task<SchemaVersion?> FindAsync(string subject)
     {
         try
@@ -60,7 +66,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
 
     public Task SetLevelAsync(string? subject, string level) => SetConfigAsync(subject, new(level));
 
-    /// <summary>Says why the registry would refuse a schema; empty if it is compatible.</summary>
+    /// <summary>Checks a schema's compatibility with a subject, and returns the incompatibilities; empty if there are none.</summary>
     public Task<List<string>> CheckAsync(string subject, SchemaSource source) =>
         CallAsync<List<string>>(
             "POST",
@@ -93,7 +99,9 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
             json => json
         );
 
-    /// <summary>Reads all that a schema refers to, and parses it. Also throws <see cref="SchemaException"/>.</summary>
+    /// <summary>
+    /// Fetches a schema's references recursively, then parses the schema. Throws <see cref="SchemaException"/> if it is invalid.
+    /// </summary>
     public async Task<Schema> ParseAsync(SchemaSource source, WorkBudget workBudget)
     {
         var (targets, open) = (new Dictionary<SchemaReference, SchemaSource>(), new Queue<SchemaReference>(source.References));
@@ -236,8 +244,8 @@ public sealed record SchemaVersion(string Subject, int Version, int Id, SchemaSo
     internal bool HasRules { get; init; }
 }
 
-/// <summary>A registry has refused a call.</summary>
-/// <param name="status">That of HTTP; 0 if the cluster has no registry.</param>
+/// <summary>Thrown when a schema registry rejects a request.</summary>
+/// <param name="status">The HTTP status code; 0 if the cluster has no registry.</param>
 public sealed class RegistryException(int status, string message)
     : AdminException(message, status == 0 ? AdminFault.NoRegistry : AdminFault.Other)
 {

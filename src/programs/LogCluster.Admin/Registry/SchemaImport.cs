@@ -14,8 +14,8 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
     public List<string> Warnings { get; } = [];
 
     /// <summary>
-    /// Plans the import without changing anything. The target of a reference comes before its referrers. Throws for contexts, rules, and a
-    /// version or an id that the target uses otherwise.
+    /// Plans the import, ordering referenced schemas first, without changing anything. Throws for schema contexts, rules, and versions or
+    /// ids that conflict with the target.
     /// </summary>
     public async Task<List<ImportStep>> PlanAsync()
     {
@@ -48,8 +48,8 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
     }
 
     /// <summary>
-    /// Copies the versions and settings, while the target assigns no ids. Afterwards the target has the source's modes, and otherwise its
-    /// former ones; IMPORT becomes READWRITE.
+    /// Copies the versions and settings while the target is in IMPORT mode. Then applies the source's modes, or the target's previous modes
+    /// where the source has none. IMPORT becomes READWRITE.
     /// </summary>
     public async Task ApplyAsync(List<ImportStep> steps)
     {

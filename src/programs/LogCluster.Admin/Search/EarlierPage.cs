@@ -3,15 +3,19 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Search;
 
-/// <summary>One step backwards through a topic: the last matches before an offset in each partition.</summary>
+/// <summary>Pages backwards through a topic by reading the last matching records before an offset in each partition.</summary>
 public static class EarlierPage
 {
     /// <summary>The approximate number of offsets that a search reads per step.</summary>
     private const int SearchedOffsets = 5_000;
 
-    /// <summary>Returns the matches, the offsets before which the next step reads, and the counts of a <see cref="RecordPage"/>.</summary>
+    /// <summary>
+    /// Reads the previous page. Returns its matches, the offsets at which to continue, and the same counts as <see cref="RecordPage"/>.
+    /// </summary>
     /// <param name="filter">Null matches every record.</param>
-    /// <param name="shorten">Keeps what the caller needs of a record. A step cannot end early, so whole records might not fit.</param>
+    /// <param name="shorten">
+    /// Reduces a record to the required fields. A page cannot stop early, so whole records could exhaust memory.
+    /// </param>
     public static async Task<(List<T> Rows, SortedDictionary<TopicPartition, long> Next, long ReadCount, long LeftCount)> ReadAsync<T>(
         AdminClient admin,
         IReadOnlyDictionary<TopicPartition, long> before,

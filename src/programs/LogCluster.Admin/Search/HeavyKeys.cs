@@ -10,7 +10,7 @@ public static class HeavyKeys
     private const int KeysMax = 10;
 
     /// <summary>Estimates the most frequent keys, heaviest first. Records without a key count in the shares, but are not listed.</summary>
-    /// <param name="recordCounts">How many of the last offsets of each partition the estimate is about.</param>
+    /// <param name="recordCounts">The number of most recent offsets to consider in each partition.</param>
     public static async Task<List<HeavyKey>> FindAsync(
         AdminClient admin,
         IReadOnlyDictionary<TopicPartition, long> recordCounts,

@@ -5,8 +5,8 @@ using System.Text.RegularExpressions;
 namespace LogCluster.Admin.Search;
 
 /// <summary>
-/// A field of a JSON document must have a value. The path has names and indexes as in JSONPath (RFC 9535). Where it meets an array without
-/// an index, any element may match. Values are compared, not their spelling: <c>1.50</c> is <c>1.5</c>. Immutable.
+/// A search condition that requires a JSON field to equal a value. The path has names and indexes as in JSONPath (RFC 9535). Where it meets
+/// an array without an index, any element may match. Values are compared, not their spelling: <c>1.50</c> is <c>1.5</c>. Immutable.
 /// </summary>
 public sealed partial class JsonCondition
 {
@@ -17,7 +17,7 @@ public sealed partial class JsonCondition
     private readonly (string? Name, int? Index)[] _path;
     private readonly string _text;
 
-    /// <summary>The wanted value, if its text is JSON itself.</summary>
+    /// <summary>The expected value parsed as JSON; null if it is not valid JSON.</summary>
     private readonly JsonElement? _value;
 
     private JsonCondition((string?, int?)[] path, string text)

@@ -7,8 +7,8 @@ namespace LogCluster.Admin.Search;
 /// One page of a topic scan, limited by time and by matches per partition. A caller can show progress, and needs no resources between
 /// pages.
 /// </summary>
-/// <param name="Next">Where the next step begins.</param>
-/// <param name="LeftCount">The offsets after that.</param>
+/// <param name="Next">The offsets at which the next page begins.</param>
+/// <param name="LeftCount">The number of offsets that remain after this page.</param>
 public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<TopicPartition, long> Next, long ReadCount, long LeftCount)
 {
     private const int UsualRecords = 48;

@@ -23,18 +23,18 @@ public sealed class RecordSearch
 
     public IReadOnlyCollection<TopicPartition> Partitions => _fetcher.Positions.Keys;
 
-    /// <summary>The offsets that it has not read yet.</summary>
+    /// <summary>The number of offsets that remain to be searched.</summary>
     public long LeftCount => _fetcher.Positions.Sum(position => Math.Max(0, _fetcher.Ends[position.Key] - position.Value));
 
     public long ReadCount { get; private set; }
 
-    /// <summary>The values that seem to name a schema, but that a search for text or fields could not look into.</summary>
+    /// <summary>The number of values that appear to be schema-encoded, but could not be decoded for a text or field search.</summary>
     public long UndecodedCount { get; private set; }
 
     /// <summary>Why the last undecoded value could not be decoded; null without a registry.</summary>
     public string? DecodingFault { get; private set; }
 
-    /// <summary>Where the default partitioners of Java (murmur2) and of librdkafka (CRC-32) put a key.</summary>
+    /// <summary>Returns the partitions to which the default Java (murmur2) and librdkafka (CRC-32) partitioners assign a key.</summary>
     public static List<TopicPartition> PartitionsOf(TopicInfo topic, byte[] key) =>
         [.. UsualPartitions.Of(key, topic.Partitions.Count).Order().Select(partition => new TopicPartition(topic.Name, partition))];
 
@@ -68,7 +68,7 @@ public sealed class RecordSearch
         && SchemaTag.Find(record.Value, record.Header(SchemaTag.ValueHeader)) is { Id: > 0 } or { Guid: not null };
 }
 
-/// <summary>Conditions that a record must all meet. Null and empty ones match every record. Immutable.</summary>
+/// <summary>The search conditions that a record must satisfy. Null or empty conditions match every record. Immutable.</summary>
 public sealed partial record RecordFilter
 {
     /// <summary>The id headers of our exchanges, Wolverine and Spring, MassTransit and Brighter, CloudEvents, and CAP.</summary>
@@ -85,15 +85,15 @@ public sealed partial record RecordFilter
 
     public byte[]? Key { get; init; }
 
-    /// <summary>The value of one of the usual headers for a message id.</summary>
+    /// <summary>The message id to match in any of the well-known id headers.</summary>
     public string? Id { get; init; }
 
-    /// <summary>A part of the key, the value or a header's value, as it is or with the escapes of JSON resolved.</summary>
+    /// <summary>The text to find in the key, the value or a header value, either literally or after JSON unescaping.</summary>
     public byte[]? Text { get; init; }
 
     public IReadOnlyList<KeyValuePair<string, string>> Headers { get; init; } = [];
 
-    /// <summary>Fields of a value in JSON.</summary>
+    /// <summary>The conditions on the fields of a JSON record value.</summary>
     public IReadOnlyList<JsonCondition> Fields { get; init; } = [];
 
     public bool Matches(ConsumedRecord record) =>

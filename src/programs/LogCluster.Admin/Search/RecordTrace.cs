@@ -11,12 +11,12 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.Search;
 
 /// <summary>
-/// Follows one record through groups, exchanges, retry topics, dead letters and redrives. It has no index: it reads the topics that the
-/// record may have reached, from its time on. Used by one caller, once.
+/// Traces one record through groups, exchanges, retry topics, dead letters and redrives. There is no index, so it scans the candidate
+/// topics from the record's timestamp. Single use.
 /// </summary>
 public sealed class RecordTrace(AdminClient admin, CancellationToken cancellation)
 {
-    /// <summary>The most copies to follow, because a schedule makes copies without an end.</summary>
+    /// <summary>The maximum number of copies to trace, because a recurring schedule creates copies indefinitely.</summary>
     private const int CopiesMax = 20;
 
     private const int PendingMax = 1_000;
@@ -24,7 +24,9 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
     private List<GroupLag> _groups = [];
     private List<string> _failureTopics = [];
 
-    /// <summary>The steps of the record, then those of each copy. Throws <see cref="AdminException"/> if it does not exist.</summary>
+    /// <summary>
+    /// Returns the trace steps of a record and then of each copy. Throws <see cref="AdminException"/> if the record does not exist.
+    /// </summary>
     public async Task<List<TraceStep>> FollowAsync(TopicPartition partition, long offset)
     {
         List<ConsumedRecord> copies =
@@ -69,7 +71,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
         return steps;
     }
 
-    /// <summary>The address of the record of which this one is a copy; null for an original.</summary>
+    /// <summary>Returns the address of the record from which this record was copied; null for an original.</summary>
     public static string? OriginOf(ConsumedRecord record) =>
         (record.Headers is [.., var last] ? last.Key : null) switch
         {
@@ -122,7 +124,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
         }
     }
 
-    /// <summary>Adds the delivery attempts of a share group, as far as compaction has left its states.</summary>
+    /// <summary>Adds a share group's delivery attempts to a trace step, from the state records that compaction has retained.</summary>
     private async Task<TraceStep.Read> WithDeliveriesAsync(TraceStep.Read step)
     {
         const sbyte Available = 0;
@@ -157,7 +159,9 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
         return step;
     }
 
-    /// <summary>The topics that may have a copy. Adds a step if an exchange still has the record.</summary>
+    /// <summary>
+    /// Returns the topics that may contain a copy of the record. Adds a trace step if the record is still pending in an exchange.
+    /// </summary>
     private async Task<IEnumerable<string>> FindTargetsAsync(ConsumedRecord record, List<TraceStep> steps)
     {
         var (client, targets) = (new ExchangeClient(admin), _failureTopics.Append(DeadLetter.Of(record).Topic));
@@ -202,11 +206,11 @@ public abstract record TraceStep(ConsumedRecord Record)
     /// <param name="IsCommitted">Null while its transaction, or an earlier one, is open.</param>
     public sealed record Written(ConsumedRecord Record, string? TransactionalId, bool? IsCommitted) : TraceStep(Record);
 
-    /// <summary>The value names a schema.</summary>
+    /// <summary>The record's value is schema-encoded, and <c>Value</c> is the decoding result.</summary>
     public sealed record Decoded(ConsumedRecord Record, SchemaContent Value) : TraceStep(Record);
 
     /// <summary>A group's progress relative to the record.</summary>
-    /// <param name="Attempts">Of a share group; 0 if they are unknown.</param>
+    /// <param name="Attempts">The delivery attempts in a share group; 0 if unknown.</param>
     public sealed record Read(ConsumedRecord Record, string Group, bool HasPassed, long? Committed, int Attempts) : TraceStep(Record);
 
     public sealed record Pending(ConsumedRecord Record, string State, long DueMs) : TraceStep(Record);

@@ -6,7 +6,9 @@ namespace LogCluster.Admin.Search;
 /// <summary>Derives the past traffic of a topic from the timestamps of its records, so no broker keeps a history.</summary>
 public static class TopicGrowth
 {
-    /// <summary>Counts the offsets between each two neighbours of ascending times. It omits partitions without a leader.</summary>
+    /// <summary>
+    /// Counts the offsets written in each interval between consecutive ascending timestamps. Omits partitions without a leader.
+    /// </summary>
     public static async Task<List<long>> CountAsync(AdminClient admin, TopicInfo topic, IEnumerable<long> timesMs)
     {
         var ends = await admin.Offsets.FindKnownAsync(topic.Places, OffsetClient.Latest);

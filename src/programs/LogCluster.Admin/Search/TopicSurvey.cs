@@ -3,7 +3,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Search;
 
-/// <summary>Measures the logs of topics, as far as their leaders respond.</summary>
+/// <summary>Measures the offset ranges and sizes of topics. Offsets are unknown for partitions whose leader does not respond.</summary>
 public static class TopicSurvey
 {
     /// <summary>
@@ -30,7 +30,10 @@ public static class TopicSurvey
         offsets.TryGetValue(place.Id, out var found) ? found.Offset : null;
 }
 
-/// <summary>The logs of a topic and their sums. A sum is null if one part is unknown, because a partial one would mislead.</summary>
+/// <summary>
+/// The offsets and sizes of a topic's partitions, with totals. A total is null if any partition's value is unknown, because a partial sum
+/// would mislead.
+/// </summary>
 public sealed record TopicExtent(TopicInfo Topic, IReadOnlyList<PartitionExtent> Partitions)
 {
     public long? Records => Sum(partition => partition.Records);
@@ -48,7 +51,7 @@ public sealed record TopicExtent(TopicInfo Topic, IReadOnlyList<PartitionExtent>
 /// <summary>The offsets of a log, and the size of its largest replica. Each is null if it is unknown.</summary>
 public sealed record PartitionExtent(PartitionPlace Place, long? StartOffset, long? EndOffset, long? Bytes)
 {
-    /// <summary>Its size in the bucket; null unless it is tiered.</summary>
+    /// <summary>The partition's size in tiered storage, in bytes; null unless it is tiered.</summary>
     public long? RemoteBytes { get; init; }
 
     /// <summary>The number of offsets in the log, which is at least the number of records.</summary>

@@ -6,7 +6,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Security;
 
-/// <summary>Lists, adds and deletes ACLs (KIP-140), and works out what they decide.</summary>
+/// <summary>Lists, creates and deletes ACLs (KIP-140), and predicts authorization decisions.</summary>
 public sealed class AclClient(Cluster cluster)
 {
     public async Task<IReadOnlyList<Acl>> ListAsync(AclFilter filter)
@@ -16,7 +16,9 @@ public sealed class AclClient(Cluster cluster)
         return [.. response.Body.Resources.SelectMany(resource => resource.ToAcls())];
     }
 
-    /// <summary>Whether the cluster has an authorizer. It needs no permission, because a denial shows that, too.</summary>
+    /// <summary>
+    /// Returns whether the cluster has an authorizer. No permission is required, because a denial also proves that an authorizer exists.
+    /// </summary>
     internal async Task<bool> AreEnforcedAsync()
     {
         using var response = await (await cluster.AnyAsync()).SendAsync(new AclFilter(Principal: $"{Principal.Anonymous}").ToRequest());
@@ -48,8 +50,8 @@ public sealed class AclClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Deletes exactly these ACLs, and then throws if one did not exist. Otherwise an operator would take a permission for revoked that
-    /// another ACL still gives.
+    /// Deletes exactly these ACLs, then throws if any did not exist. Otherwise an operator could believe that a permission was revoked
+    /// while another ACL still grants it.
     /// </summary>
     public async Task DeleteExactlyAsync(IReadOnlyList<Acl> acls, Action<IReadOnlyList<Acl>>? onDeleted = null)
     {

@@ -12,7 +12,7 @@ public sealed class UserClient(Cluster cluster)
 {
     private const int SaltBytes = 32;
 
-    /// <summary>The mechanisms of each user, in the order of the names.</summary>
+    /// <summary>Lists each user's SCRAM mechanisms, sorted by user name.</summary>
     public async Task<ILookup<string, ScramMechanism>> ListAsync()
     {
         using var response = await (await cluster.AnyAsync()).SendAsync(new DescribeUserScramCredentialsRequest { Users = null });
@@ -25,7 +25,9 @@ public sealed class UserClient(Cluster cluster)
         return credentials.ToLookup(one => one.User, one => one.Mechanism, StringComparer.Ordinal);
     }
 
-    /// <summary>Refuses a principal such as <c>User:alice</c> where a name is meant: it would never match the user.</summary>
+    /// <summary>
+    /// Throws if a user name is written as a principal, such as <c>User:alice</c>, because it would never match the user.
+    /// </summary>
     internal static void RequirePlainName(string? user)
     {
         if (user?.StartsWith("User:", StringComparison.Ordinal) == true)

@@ -14,8 +14,8 @@ public sealed class OffsetClient(Cluster cluster)
     private static readonly TimeSpan DisplayTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Whether the high watermark counts as the end of a log whose new leader has too few in-sync replicas to confirm it (KIP-207).
-    /// It may be lower than an end offset that consumers have seen.
+    /// Whether to accept the high watermark as the end offset when a new leader has too few in-sync replicas to confirm it (KIP-207). It
+    /// may be lower than an end offset that consumers have seen.
     /// </summary>
     internal bool AcceptsStalledEnd { get; init; }
 
@@ -26,8 +26,8 @@ public sealed class OffsetClient(Cluster cluster)
     ) => FindAsync(partitions.ToDictionary(partition => partition, _ => timestamp), isCommittedOnly);
 
     /// <summary>
-    /// Finds the first offset of each partition whose record is not older than the timestamp (in ms), or one of the special positions
-    /// above.
+    /// Finds each partition's first offset at or after a timestamp in ms. The timestamp may also be <c>Latest</c>, <c>Earliest</c> or
+    /// <c>MaxTimestamp</c>.
     /// </summary>
     public async Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
         IReadOnlyDictionary<TopicPartition, long> timestamps,
@@ -127,9 +127,12 @@ public sealed class OffsetClient(Cluster cluster)
 /// </summary>
 public readonly record struct ListedOffset(long Offset, long TimestampMs, int LeaderEpoch)
 {
-    /// <summary>With the earliest offset: what the leader has last removed since its start. Null if nothing, and on Apache Kafka.</summary>
+    /// <summary>
+    /// The leader's most recent record deletion since startup, reported with the earliest offset. Null if there was none, and on Apache
+    /// Kafka.
+    /// </summary>
     public RecordRemoval? LastRemoval { get; init; }
 
-    /// <summary>The offset is a stalled high watermark, and more records follow it.</summary>
+    /// <summary>Whether the offset is a stalled high watermark, with uncommitted records after it.</summary>
     internal bool IsStalledEnd { get; init; }
 }

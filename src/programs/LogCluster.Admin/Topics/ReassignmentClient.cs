@@ -10,10 +10,10 @@ public sealed class ReassignmentClient(Cluster cluster)
     private const sbyte UncleanElection = 1;
 
     /// <summary>
-    /// Starts moves, and returns the partitions that the controller refused, with the errors. Null as the new replicas cancels a move; that
-    /// there is none is no error.
+    /// Starts reassignments, and returns the rejected partitions with their errors. A null replica list cancels a reassignment, and
+    /// succeeds even if none is in progress.
     /// </summary>
-    /// <param name="keepsFactor">The controller refuses another replication factor than a partition has, if it can (KIP-860).</param>
+    /// <param name="keepsFactor">Whether to reject changes of the replication factor, if the controller supports that (KIP-860).</param>
     public async Task<SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>> ReassignAsync(
         IEnumerable<(TopicPartition Partition, IReadOnlyList<int>? Replicas)> targets,
         bool keepsFactor = false
@@ -51,7 +51,7 @@ public sealed class ReassignmentClient(Cluster cluster)
         return failed;
     }
 
-    /// <summary>The moves in progress, in the order of their partitions.</summary>
+    /// <summary>Lists the moves in progress, in the order of their partitions.</summary>
     public async Task<IReadOnlyList<MoveUnderWay>> ListAsync()
     {
         var controller = await cluster.ControllerAsync();
@@ -75,8 +75,8 @@ public sealed class ReassignmentClient(Cluster cluster)
     }
 
     /// <summary>
-    /// The fewest replicas that a partition of the topic has, without those that a move adds for a while. Those count if the user may not
-    /// list the moves.
+    /// Returns the lowest replication factor among a topic's partitions. Replicas being added by a reassignment are excluded if the user
+    /// may list reassignments.
     /// </summary>
     public async Task<short> ReplicationFactorOfAsync(TopicInfo topic)
     {
@@ -109,7 +109,7 @@ public sealed class ReassignmentClient(Cluster cluster)
     }
 }
 
-/// <summary>A partition with old and new replicas until the new ones are in sync.</summary>
+/// <summary>A reassignment in progress. The partition has both its old and new replicas until the new replicas are in sync.</summary>
 public sealed record MoveUnderWay(
     TopicPartition Partition,
     IReadOnlyList<int> Replicas,

@@ -8,10 +8,13 @@ public sealed class TopicClient(Cluster cluster)
 {
     public const int NameLengthMax = 249;
 
-    /// <summary>The most partitions of one page.</summary>
+    /// <summary>The maximum number of partitions per DescribeTopicPartitions response.</summary>
     private const int PagePartitionsMax = 2000;
 
-    /// <summary>Describes topics, page by page where possible (KIP-966); null for all. An error of any topic throws.</summary>
+    /// <summary>
+    /// Describes the named topics, or all if <c>names</c> is null, with pagination where supported (KIP-966). Throws if any topic has an
+    /// error.
+    /// </summary>
     public async Task<IReadOnlyList<TopicInfo>> DescribeAsync(IReadOnlyCollection<string>? names)
     {
         var broker = await cluster.AnyAsync();
@@ -73,7 +76,9 @@ public sealed class TopicClient(Cluster cluster)
             ]
         );
 
-    /// <summary>Grows a topic to this number of partitions. The assignment has the brokers of each new one.</summary>
+    /// <summary>
+    /// Increases a topic's partition count to <c>count</c>. The optional assignment lists the brokers for each new partition.
+    /// </summary>
     public async Task AddPartitionsAsync(string topic, int count, List<List<int>>? assignment, bool validateOnly)
     {
         var assignments = assignment?.ConvertAll(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment { BrokerIds = brokers });
@@ -138,7 +143,9 @@ public sealed class TopicClient(Cluster cluster)
         return retries;
     }
 
-    /// <summary>Creates one topic, or throws. Null as a number stands for the default of the cluster.</summary>
+    /// <summary>
+    /// Creates one topic, and throws on failure. A null partition count or replication factor selects the cluster default.
+    /// </summary>
     public async Task CreateAsync(
         string name,
         int? partitions,
@@ -200,7 +207,7 @@ public sealed class TopicClient(Cluster cluster)
 }
 
 /// <summary>The partitions, replicas and settings of a new topic. Null stands for the default of the cluster.</summary>
-/// <param name="Assignment">The brokers of each partition, instead of the two numbers.</param>
+/// <param name="Assignment">The brokers of each partition, as an alternative to a partition count and replication factor.</param>
 public sealed record TopicLayout(
     int? Partitions,
     short? Replicas,
@@ -208,10 +215,10 @@ public sealed record TopicLayout(
     List<List<int>>? Assignment = null
 );
 
-/// <summary>The controller's response to the creation or deletion of one topic. Only a creation has the two numbers.</summary>
+/// <summary>The result of creating or deleting one topic. The partition and replica counts are set only for a creation.</summary>
 public sealed record TopicOutcome(string Name, Uuid Id, ErrorCode Error, string? Message, int Partitions = 0, int Replicas = 0)
 {
-    /// <summary>The sentence that says why it failed; null after a success.</summary>
+    /// <summary>The error message; null on success.</summary>
     public string? Failure => Error == ErrorCode.None ? null : $"Topic {Name}: {Error.Describe(Message)}.";
 
     public void RequireSuccess() => Error.ThrowIfError($"Topic {Name}", Message);

@@ -3,7 +3,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Transactions;
 
-/// <summary>Finds and ends transactions that are open in a partition without a coordinator that would end them.</summary>
+/// <summary>Finds and aborts hanging transactions, which are open in a partition but will never be completed by a coordinator.</summary>
 public sealed class HangingTransactions(Cluster cluster, TransactionClient transactionClient)
 {
     /// <summary>
@@ -12,9 +12,8 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
     private static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The open transactions of partitions that their coordinator does not know, or that began longer ago than
-    /// <paramref name="longestTimeout"/>. Throws <see cref="AdminException"/> while a coordinator is missing, because it might know them.
-    /// Partitions without a leader are a gap.
+    /// Finds open transactions that are unknown to their coordinator or older than <paramref name="longestTimeout"/>. Throws
+    /// <see cref="AdminException"/> if an unavailable coordinator might know them. Leaderless partitions are recorded as gaps.
     /// </summary>
     public async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(
         IReadOnlyCollection<TopicPartition> partitions,
@@ -36,8 +35,8 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
     }
 
     /// <summary>
-    /// Finds the transactions with this first offset or producer that may be aborted in their partition alone. Refuses one that its
-    /// coordinator knows, because its other partitions could still be committed.
+    /// Finds the hanging transactions to abort, by start offset or producer id. Throws if a coordinator knows a matching transaction,
+    /// because it could still commit in other partitions.
     /// </summary>
     public async Task<List<OpenTransaction>> PlanAbortAsync(
         IReadOnlyCollection<TopicPartition> partitions,
@@ -81,7 +80,9 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         return await FindAsync(partitions);
     }
 
-    /// <summary>The open transactions of partitions, as their leaders know them, with the ids that their coordinators know.</summary>
+    /// <summary>
+    /// Lists the open transactions that the partition leaders report, and looks up their transactional ids on the coordinators.
+    /// </summary>
     public async Task<List<OpenTransaction>> FindAsync(IReadOnlyCollection<TopicPartition> partitions)
     {
         var open = new List<OpenTransaction>();
@@ -165,7 +166,7 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
             );
     }
 
-    /// <summary>Appends the marker of an abort to the partition alone, as no coordinator will.</summary>
+    /// <summary>Aborts a hanging transaction by writing an abort marker directly to its partition, bypassing the coordinator.</summary>
     public Task AbortAsync(OpenTransaction transaction) => cluster.Leaders.ForEachAsync([transaction.Partition], async (leader, _) =>
         {
             using var response = await leader.SendAsync(
@@ -192,7 +193,7 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         });
 }
 
-/// <summary>A transaction does not hang, so it must be aborted by its id.</summary>
+/// <summary>Thrown when a transaction is known to its coordinator, and so must be aborted by transactional id.</summary>
 public sealed class KnownTransactionException(string id)
     : AdminException("The coordinator can abort this transaction in all its partitions.")
 {
@@ -200,7 +201,7 @@ public sealed class KnownTransactionException(string id)
 }
 
 /// <summary>A transaction that is open in a partition.</summary>
-/// <param name="IdleSeconds">Since the timestamp of the producer's last record there; null if that has none.</param>
+/// <param name="IdleSeconds">The age of the producer's last record in the partition; null if the record has no timestamp.</param>
 public sealed record OpenTransaction(
     TopicPartition Partition,
     long StartOffset,

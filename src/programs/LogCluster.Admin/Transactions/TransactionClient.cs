@@ -107,7 +107,9 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
                 : null,
         };
 
-    /// <summary>Aborts the open transaction of an id, as its next producer would. The present one is fenced.</summary>
+    /// <summary>
+    /// Aborts an open transaction by initializing a new producer for its transactional id, which fences the current producer.
+    /// </summary>
     internal async Task AbortAsync(TransactionInfo transaction)
     {
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
@@ -139,8 +141,8 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
     }
 
     /// <summary>
-    /// The number of records in each partition that read_committed consumers cannot read yet: those from the last stable offset on. They
-    /// include records outside of the transaction. Omits internal topics, which have no such consumers.
+    /// Returns the number of records in each partition that read_committed consumers cannot read yet: those from the last stable offset on.
+    /// They include records outside of the transaction. Omits internal topics, which have no such consumers.
     /// </summary>
     public async Task<SortedDictionary<TopicPartition, WaitingRecords>> FindWaitingAsync(IEnumerable<TopicPartition> partitions)
     {
@@ -158,7 +160,7 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         );
     }
 
-    /// <summary>The groups that have read a partition up to its last stable offset, and wait there for the next records.</summary>
+    /// <summary>Finds the groups that have read a partition up to its last stable offset, and wait there for the next records.</summary>
     public async Task<SortedDictionary<TopicPartition, List<string>>> FindWaitingGroupsAsync(
         IReadOnlyDictionary<TopicPartition, WaitingRecords> waiting
     )

@@ -4,8 +4,8 @@ using RabbitMQ.Client;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// Publishes in order, with many confirms in progress. The library's own tracking would add a header to each message. One publish at a
-/// time.
+/// Publishes AMQP messages in order, with pipelined publisher confirms. It tracks confirms itself, because the library's tracking adds a
+/// header to each message. Publish calls must not overlap.
 /// </summary>
 internal sealed class ConfirmedChannel
 {

@@ -30,9 +30,9 @@ internal sealed class MigrationEndpoint : IDisposable
     private readonly string _apiOption;
 
     /// <summary>Configures the AMQP and management API clients for one broker.</summary>
-    /// <param name="password">Replaces that of the address; null for none.</param>
-    /// <param name="loginAdvice">The sentence that follows a refused authentication.</param>
-    /// <param name="apiOption">The option that names the management API of this end.</param>
+    /// <param name="password">Overrides the password in the address, unless null.</param>
+    /// <param name="loginAdvice">The advice appended to an authentication error.</param>
+    /// <param name="apiOption">The command-line option that sets this broker's management API address.</param>
     public MigrationEndpoint(Uri address, Uri? api, string? password, TimeSpan timeout, string loginAdvice, string apiOption)
     {
         (_loginAdvice, _apiOption) = (loginAdvice, apiOption);
@@ -89,8 +89,8 @@ internal sealed class MigrationEndpoint : IDisposable
         }
     }
 
-    /// <summary>Tries the port, TLS and the login for AMQP.</summary>
-    /// <param name="virtualHost">One that must open; null for none.</param>
+    /// <summary>Opens a test AMQP connection to verify the port, TLS and credentials.</summary>
+    /// <param name="virtualHost">A virtual host that must be accessible; null to skip that check.</param>
     public async Task ProbeAsync(string? virtualHost, CancellationToken cancellation)
     {
         _amqp.VirtualHost = virtualHost ?? "/";

@@ -106,7 +106,10 @@ internal sealed class MigrationPlan
         return plan;
     }
 
-    /// <summary>Throws <see cref="AdminException"/> if an end would refuse the move of these queues' messages. Changes nothing.</summary>
+    /// <summary>
+    /// Verifies that both brokers permit migrating these queues' messages, without changing anything. Throws <see cref="AdminException"/>
+    /// otherwise.
+    /// </summary>
     public async Task CheckMoveAsync(
         MigrationEndpoint source,
         MigrationEndpoint target,
@@ -329,7 +332,7 @@ internal sealed class MigrationPlan
         Remove(section, [.. left.Select(one => one.Entry)]);
     }
 
-    /// <summary>Takes entries out of the plan, with all that depend on them.</summary>
+    /// <summary>Removes definitions from the plan, together with the definitions that depend on them.</summary>
     private void Remove(string section, HashSet<JsonNode> left)
     {
         _sections[section].RemoveAll(left.Contains);
@@ -362,9 +365,9 @@ internal sealed class MigrationPlan
     }
 }
 
-/// <summary>Something that a move leaves behind.</summary>
-/// <param name="IsObstacle">The target does not serve it.</param>
+/// <summary>A note in the migration plan, typically about a definition that is not migrated.</summary>
+/// <param name="IsObstacle">Whether the target does not support the definition.</param>
 internal sealed record Remark(string Subject, string Text, bool IsObstacle);
 
-/// <summary>A queue to move. RabbitMQ's figures are some seconds old, and null for a new queue.</summary>
+/// <summary>A queue to migrate. RabbitMQ's message and consumer counts lag by a few seconds, and are null for a new queue.</summary>
 internal sealed record SourceQueue(string Host, string Name, bool IsAutoDelete, long? Messages, long? Consumers);

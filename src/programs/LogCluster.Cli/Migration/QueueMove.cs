@@ -7,8 +7,8 @@ using RabbitMQ.Client.Exceptions;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// Moves the messages that wait in one queue, in their order. It acknowledges each at the source only after the target has confirmed it. So
-/// a failure loses none, and doubles at most one batch. Used once.
+/// Migrates one queue's ready messages in order, acknowledging each at the source only after the target confirms it. A failure therefore
+/// loses nothing, and duplicates at most one batch. Single use.
 /// </summary>
 /// <param name="user">The user at the target.</param>
 internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedChannel target, string user)
@@ -26,7 +26,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     private long _movedCount;
     private bool _hasWarned;
 
-    /// <summary>The exchange for the messages whose key is not the name of their queue.</summary>
+    /// <summary>Returns the name of the temporary exchange for migrating messages whose routing key differs from the queue name.</summary>
     public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
 
     /// <summary>Moves the queue's messages. Cancellation takes effect after the current batch.</summary>
@@ -187,7 +187,9 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     }
 }
 
-/// <summary>How far a queue has moved, with the ready messages and the consumers that its source still has.</summary>
+/// <summary>
+/// The result of migrating a queue: the moved message count, the source's remaining messages and consumers, and any error.
+/// </summary>
 internal sealed record MoveOutcome(long Moved, long? Left, long? Consumers, string? Fault)
 {
     /// <summary>Whether the source has neither messages nor consumers, which could still requeue messages.</summary>

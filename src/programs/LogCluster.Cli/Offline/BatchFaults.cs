@@ -4,7 +4,7 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Cli.Offline;
 
-/// <summary>Describes damage where a batch should start.</summary>
+/// <summary>Builds error messages for corrupt data found where a record batch should start.</summary>
 internal static class BatchFaults
 {
     private const int ProbeBytes = 4096;

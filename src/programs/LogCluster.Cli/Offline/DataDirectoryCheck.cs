@@ -5,8 +5,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Checks every file of a data directory, and the files against each other. Traces of a crash are no fault: an old checkpoint, temporary
-/// files, or missing indexes. Anything else that a start would truncate or rebuild is a fault. Changes nothing. Used once.
+/// Verifies each file of a data directory and their mutual consistency, without changing anything. Normal crash leftovers are not faults:
+/// stale checkpoints, temporary files and missing indexes. Anything else that startup would truncate or rebuild is a fault. Single use.
 /// </summary>
 internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
 {
@@ -35,7 +35,7 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         }
     }
 
-    /// <summary>Checks only this partition. Its checkpoints are in the data directory, if the partition is still in one.</summary>
+    /// <summary>Verifies a single partition, using the checkpoints of its parent data directory if it has one.</summary>
     public void RunPartition(string name, CancellationToken cancellation)
     {
         var isValid = PartitionDirectoryName.TryParse(name, out var parsed);
@@ -54,7 +54,9 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         _cleaned = SmallFileCheck.Offsets(PathOf(OffsetCheckpoint.CleanerFile), report);
     }
 
-    /// <summary>Whether a node uses the directory now; false if this user may not find out. It takes the lock for a moment.</summary>
+    /// <summary>
+    /// Returns whether a node is using the directory, by briefly acquiring its lock. Returns false if the lock file is inaccessible.
+    /// </summary>
     public static bool IsInUse(string directory)
     {
         var path = Path.Combine(directory, LogDirectory.LockFile);
@@ -106,7 +108,9 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         CheckNotBeyond(log.LastFile, OffsetCheckpoint.HighWatermarkFile, _highWatermarks, name.Partition, log.EndOffset);
     }
 
-    /// <summary>True for internal topics, which are compacted, and for logs that the cleaner has processed.</summary>
+    /// <summary>
+    /// Returns whether compaction may have left offset gaps: true for compacted internal topics and logs that the cleaner has processed.
+    /// </summary>
     private bool MayHaveGaps(TopicPartition partition) =>
         _cleaned.ContainsKey(partition)
         || (partition.Topic.StartsWith("__", StringComparison.Ordinal) && partition.Topic != LogDirectory.MetadataTopic);

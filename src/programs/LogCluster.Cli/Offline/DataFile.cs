@@ -87,7 +87,7 @@ internal enum DataFileKind
     MetadataSnapshot,
     LeaderEpochs,
 
-    /// <summary>One offset for each partition.</summary>
+    /// <summary>A checkpoint file that stores one offset per partition.</summary>
     OffsetCheckpoint,
     PartitionMetadata,
     MetaProperties,
@@ -132,7 +132,7 @@ internal static class DataTree
         return files.Concat(directories.SelectMany(directory => Files(Path.Combine(path, directory.Name), withAll)));
     }
 
-    /// <summary>The log start offset of the file's partition, from the checkpoint of its data directory; 0 without one.</summary>
+    /// <summary>Reads the log start offset of the file's partition, from the checkpoint of its data directory; 0 without one.</summary>
     public static long LogStartOffset(DataFile file)
     {
         if (

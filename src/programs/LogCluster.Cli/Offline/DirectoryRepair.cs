@@ -6,11 +6,10 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Repairs a data directory that no node uses. It corrects headers, puts an empty batch into the place of damaged ones, so that all other
-/// records keep their offsets, and sets files aside that the next start rebuilds. The original of each file stays beside it as
-/// <c>NAME.damaged</c>. Used once.
+/// Repairs the data directory of a stopped node. It corrects headers, and replaces damaged batches with empty batches, so that other
+/// records retain their offsets. Files that startup can rebuild are renamed. Each original is retained as <c>NAME.damaged</c>. Single use.
 /// </summary>
-/// <param name="executes">False to only say what it would do.</param>
+/// <param name="executes">Whether to apply the repairs; false for a preview.</param>
 /// <param name="acceptsUnknownOutcomes">True to repair a log even if a transaction may end with the wrong outcome.</param>
 internal sealed class DirectoryRepair(string directory, bool executes, bool acceptsUnknownOutcomes)
 {
@@ -167,8 +166,8 @@ internal sealed class DirectoryRepair(string directory, bool executes, bool acce
     }
 
     /// <summary>
-    /// The indexes that the next start has to rebuild with this file. A readable transaction index stays, as it fits the repaired segment,
-    /// too.
+    /// Returns the index files that must be rebuilt at startup after repairing a file. Excludes a readable transaction index, which remains
+    /// valid.
     /// </summary>
     private static IEnumerable<string> IndexesOf(DataFile file) =>
         SegmentFile
@@ -191,16 +190,18 @@ internal sealed class DirectoryRepair(string directory, bool executes, bool acce
         }
     }
 
-    /// <summary>Removes the marker of a clean stop, so that the next start checks the logs and is not trusted with lost records.</summary>
+    /// <summary>
+    /// Deletes the clean shutdown marker, so that the node checks its logs at startup and is not assumed to have all records.
+    /// </summary>
     private void RemoveMarker() => CleanShutdownMarker.Delete(PosixDisk.Instance, directory);
 
     private static string NameAside(string path) => PosixDisk.Instance.UnusedPath(path + Suffix);
 }
 
-/// <summary>One thing that a repair does, or would do.</summary>
-/// <param name="LostCount">Offsets whose records are gone.</param>
+/// <summary>One applied or previewed repair action.</summary>
+/// <param name="LostCount">The number of offsets whose records are lost.</param>
 internal sealed record RepairStep(string FilePath, long? Offset, long LostCount, string What)
 {
-    /// <summary>Whether the repair leaves this fault as it is.</summary>
+    /// <summary>Whether the fault remains unrepaired.</summary>
     public bool IsLeft { get; init; }
 }

@@ -6,8 +6,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Writes a dump: rows, whose columns differ between files, and records. It counts the faults and prints them to stderr. Dispose ends the
-/// output.
+/// Writes the rows and records of a file dump, and counts faults and prints them to stderr. Columns differ between file types. Dispose it
+/// to finish the output.
 /// </summary>
 internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisposable
 {
@@ -19,7 +19,9 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
 
     public int Faults { get; private set; }
 
-    /// <summary>A table shows the name of the file above it; other formats show it in each row.</summary>
+    /// <summary>
+    /// Creates a row writer for one file. Tables show the file name as a heading, and other formats include it in each row.
+    /// </summary>
     public RowWriter Rows(DataFile file, params string[] columns)
     {
         switch (format)
@@ -67,9 +69,9 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
 }
 
 /// <summary>The parts of a segment that a dump shows.</summary>
-/// <param name="WithRecords">Records instead of batches.</param>
-/// <param name="WithDecoded">In JSON, also the decoded records of internal topics.</param>
-/// <param name="WithControl">In JSON and CSV, also control records.</param>
-/// <param name="WithAll">Also temporary files, and records below the log start offset.</param>
+/// <param name="WithRecords">Whether to show records instead of batches.</param>
+/// <param name="WithDecoded">Whether JSON includes the decoded records of internal topics.</param>
+/// <param name="WithControl">Whether JSON and CSV include control records.</param>
+/// <param name="WithAll">Whether to include temporary files and records below the log start offset.</param>
 /// <param name="Bytes">How JSON shows keys and values.</param>
 internal sealed record DumpOptions(bool WithRecords, bool WithDecoded, bool WithControl, bool WithAll, BytesInJson Bytes);

@@ -169,7 +169,7 @@ internal sealed record CheckedSegment(DataFile File, long SizeBytes)
     /// <summary>Producer and offset of each abort marker, and whether the log has records of its transaction.</summary>
     public Dictionary<(long ProducerId, long MarkerOffset), bool> Aborts { get; } = [];
 
-    /// <summary>False when the reader stopped before the end of the file, so the indexes may have more entries.</summary>
+    /// <summary>Whether the segment was read to its end. If not, the indexes may refer to unread batches.</summary>
     public bool IsWhole { get; set; } = true;
 
     public string Beside(string extension) => Path.ChangeExtension(File.FilePath, extension);

@@ -5,15 +5,14 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Reads the entries of index files, valid or not. The file of an active segment is longer than its entries and padded with zeros, so the
-/// first entry of zeros ends it.
+/// Reads index file entries without validating them. An active segment's index is padded with zeros, which mark the end of its entries.
 /// </summary>
 internal static class IndexEntries
 {
     public const int OffsetEntryBytes = 8;
     public const int TimeEntryBytes = 12;
 
-    /// <summary>Returns (offset, position) pairs without an incomplete entry at the end.</summary>
+    /// <summary>Reads the (offset, position) entries of an offset index, ignoring an incomplete final entry.</summary>
     public static IEnumerable<(long Offset, int Position)> Offsets(byte[] file, long baseOffset)
     {
         for (var at = 0; at + OffsetEntryBytes <= UsedBytes(file, OffsetEntryBytes); at += OffsetEntryBytes)
@@ -41,7 +40,7 @@ internal static class IndexEntries
             yield return AbortedTransaction.TryRead(file.AsSpan(at, AbortedTransaction.EntryBytes));
     }
 
-    /// <summary>The aborted transactions of a segment; null if their index is missing or damaged.</summary>
+    /// <summary>Reads the aborted transactions of a segment; null if their index is missing or damaged.</summary>
     public static IReadOnlyList<AbortedTransaction>? TransactionsOf(string segment)
     {
         var path = Path.ChangeExtension(segment, SegmentFile.TransactionIndex);
@@ -52,7 +51,7 @@ internal static class IndexEntries
         return entries.Count * AbortedTransaction.EntryBytes == bytes.Length ? entries : null;
     }
 
-    /// <summary>The length without the zeros after the entries.</summary>
+    /// <summary>Returns the length of an index file in bytes, excluding its trailing zero padding.</summary>
     public static int UsedBytes(ReadOnlySpan<byte> file, int entryBytes)
     {
         var used = file.LastIndexOfAnyExcept((byte)0) + 1;

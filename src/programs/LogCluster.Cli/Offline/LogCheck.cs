@@ -255,7 +255,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
             );
     }
 
-    /// <summary>Checks the snapshots up to the offset, because the batches before it have been read.</summary>
+    /// <summary>Verifies the producer snapshots up to an offset against the batches read so far.</summary>
     private void CheckSnapshotsUpTo(long offset)
     {
         while (_snapshots.Count > 0 && _snapshots.First() is var (at, path) && at <= offset)
@@ -288,7 +288,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     }
 }
 
-/// <summary>The last batch of each producer, to compare it with producer snapshots.</summary>
+/// <summary>Tracks each producer's last batch, for comparison with producer snapshots.</summary>
 internal sealed class LastProducerBatches
 {
     private readonly SortedDictionary<long, (short Epoch, int LastSequence, long LastOffset, bool IsMarker, bool InTransaction)> _last = [];

@@ -71,7 +71,7 @@ internal sealed class LostMarkers(string directory)
             Unknown.Add(producerId);
     }
 
-    /// <summary>Decides the transactions that appear to be open at the log end.</summary>
+    /// <summary>Infers the outcomes of transactions that appear open at the log end, using the latest producer snapshot.</summary>
     public void Finish()
     {
         var latest = Directory.GetFiles(directory, $"*{SegmentFile.Snapshot}").Max(StringComparer.Ordinal);

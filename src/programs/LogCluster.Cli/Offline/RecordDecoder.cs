@@ -125,13 +125,14 @@ internal static class RecordDecoder
 }
 
 /// <summary>
-/// A decoded record of an internal topic. The fault says why it cannot be read; type and parts then contain what could be decoded.
+/// A decoded record of an internal topic. If decoding failed, <c>Fault</c> gives the reason, and the other properties contain any partial
+/// result.
 /// </summary>
 internal sealed record DecodedRecord(string Type)
 {
     public short? Version { get; init; }
 
-    /// <summary>The generated message of the key, if the topic has one.</summary>
+    /// <summary>The decoded key; null if the topic has no structured keys.</summary>
     public object? Key { get; init; }
 
     /// <summary>The decoded value; null for a tombstone.</summary>

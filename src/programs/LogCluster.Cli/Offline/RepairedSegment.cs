@@ -7,12 +7,12 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// The content of a damaged segment after its repair: the sound batches, and an empty batch wherever others were lost. It holds positions
-/// in the damaged file instead of bytes, as segments may have gigabytes. The file must stay open.
+/// The repaired content of a segment: its intact batches, with empty batches replacing lost ranges. It stores file positions instead of
+/// bytes, because segments can be gigabytes long. The damaged file must stay open.
 /// </summary>
 internal sealed class RepairedSegment
 {
-    /// <summary>The size of every batch that ends a transaction.</summary>
+    /// <summary>The size of a transaction marker batch, in bytes.</summary>
     private const int MarkerBytes = 78;
 
     private readonly DataFile _file;
@@ -20,7 +20,7 @@ internal sealed class RepairedSegment
     private readonly KnownLog _log;
     private readonly long _endOffset;
 
-    /// <summary>The markers that are known without their batches, by offset.</summary>
+    /// <summary>The transaction markers that can be reconstructed if their batches are lost, by offset.</summary>
     private readonly SortedDictionary<long, (long ProducerId, bool IsCommit)> _markers = [];
     private readonly Dictionary<int, HeaderChange> _changes;
     private readonly List<HeaderChange> _corrected = [];
@@ -71,7 +71,7 @@ internal sealed class RepairedSegment
         HeaderRepair.Apply(target, _corrected);
     }
 
-    /// <summary>Adds the sound batches from a position on; returns the position after them.</summary>
+    /// <summary>Adds consecutive intact batches starting at a file position, and returns the position after them.</summary>
     private int AddFrom(int position)
     {
         var isBehindDamage = position > 0;
@@ -123,8 +123,8 @@ internal sealed class RepairedSegment
     }
 
     /// <summary>
-    /// The marker that differs from these bytes by one bit and has the right checksum; null without one. No field of a damaged batch can be
-    /// trusted otherwise.
+    /// Recovers a transaction marker with a single-bit error by finding the bit flip that satisfies its checksum; null if none does.
+    /// Without a valid checksum, no field can be trusted.
     /// </summary>
     private static (RecordBatchHeader Header, bool IsCommit)? CorrectMarker(ReadOnlySpan<byte> damaged)
     {
@@ -149,7 +149,8 @@ internal sealed class RepairedSegment
     }
 
     /// <summary>
-    /// Replaces what was lost before an offset. Without its marker, a transaction would end as the next one of its producer does.
+    /// Fills the lost offsets below <c>until</c> with empty batches and reconstructed transaction markers. Without its marker, a
+    /// transaction would share the outcome of its producer's next transaction.
     /// </summary>
     private void Replace(long until)
     {
@@ -216,8 +217,8 @@ internal readonly record struct SegmentPart(int From, int To, byte[]? Added)
 }
 
 /// <summary>The facts about a log that a repair takes from files other than its segments.</summary>
-/// <param name="EndOffset">The checkpoints say that the log had all offsets below it.</param>
-/// <param name="MayHaveGaps">The log was compacted.</param>
+/// <param name="EndOffset">The minimum log end offset according to the checkpoints.</param>
+/// <param name="MayHaveGaps">Whether the log was compacted.</param>
 internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset, bool MayHaveGaps, GaplessRange Gapless)
 {
     /// <summary>The last epoch of each producer before the batch that is repaired.</summary>

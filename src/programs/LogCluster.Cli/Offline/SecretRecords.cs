@@ -5,7 +5,7 @@ using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Cli.Offline;
 
-/// <summary>Takes the secrets out of metadata records, since people paste dumps into tickets.</summary>
+/// <summary>Redacts secrets in metadata records, because dumps are often pasted into support tickets.</summary>
 internal static class SecretRecords
 {
     /// <summary>

@@ -37,7 +37,10 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
     /// </summary>
     private static readonly TopicPartition MetadataPartition = new(Storage.Directories.LogDirectory.MetadataTopic, 0);
 
-    /// <summary>Omits records below <paramref name="logStartOffset"/>, which are deleted although the file still contains them.</summary>
+    /// <summary>
+    /// Prints the batches or records of a file. Omits records below <paramref name="logStartOffset"/>, which are deleted although the file
+    /// still contains them.
+    /// </summary>
     public void Dump(DataFile file, long logStartOffset)
     {
         using var opened = PosixDisk.Instance.Open(file.FilePath, DiskOpen.ReadOnly);

@@ -6,7 +6,7 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Cli.Offline;
 
-/// <summary>Checks the small files of a data directory.</summary>
+/// <summary>Verifies a data directory's metadata files, such as meta.properties, offset checkpoints and quorum-state.</summary>
 internal static class SmallFileCheck
 {
     public static void Properties(string directory, VerifyReport report)
@@ -34,7 +34,7 @@ internal static class SmallFileCheck
             report.Add(path, "has no topic id");
     }
 
-    /// <summary>Reads a checkpoint of offsets. A missing file has none, which only makes a start slower.</summary>
+    /// <summary>Reads and verifies an offset checkpoint file. A missing file is treated as empty, because it only slows startup.</summary>
     public static SortedDictionary<TopicPartition, long> Offsets(string path, VerifyReport report)
     {
         if (!File.Exists(path))
@@ -56,7 +56,7 @@ internal static class SmallFileCheck
         return OffsetCheckpoint.Read(PosixDisk.Instance, path);
     }
 
-    /// <summary>The leader epoch in quorum-state; null without the file.</summary>
+    /// <summary>Reads the leader epoch in quorum-state; null without the file.</summary>
     public static int? QuorumEpoch(string path, VerifyReport report) => Json(path, report, "leaderEpoch");
 
     public static void CleanShutdown(string path, VerifyReport report) => Json(path, report, "version");

@@ -1,6 +1,6 @@
 namespace LogCluster.Cli.Offline;
 
-/// <summary>The counts and findings of a verification, which owns it.</summary>
+/// <summary>Collects the counts and findings of one verification run.</summary>
 internal sealed class VerifyReport(Action<long> progress)
 {
     /// <summary>The most findings for one file. Damage often continues for long stretches, so the first findings are enough.</summary>
@@ -12,7 +12,7 @@ internal sealed class VerifyReport(Action<long> progress)
     /// <summary>Faults, in the order in which they were found.</summary>
     public IReadOnlyList<Finding> Faults => [.. _findings.Where(finding => !finding.IsRemark)];
 
-    /// <summary>Traces of a crash that the next start repairs without a loss.</summary>
+    /// <summary>The findings that are normal after a crash, and that the next startup repairs without data loss.</summary>
     public IReadOnlyList<Finding> Remarks => [.. _findings.Where(finding => finding.IsRemark)];
 
     /// <summary>Whether the data directory that is being checked has the marker of a clean stop.</summary>

@@ -17,5 +17,5 @@ internal static class ExitCode
 /// <summary>A command failed. The message is one sentence for the user, printed to stderr without a stack trace; exit code 1.</summary>
 internal sealed class LogctlException(string message) : AdminException(message);
 
-/// <summary>The parts of the command line do not fit together; exit code 2.</summary>
+/// <summary>Thrown for an invalid command line; results in exit code 2.</summary>
 internal sealed class WrongCommandLineException(string message) : Exception(message);

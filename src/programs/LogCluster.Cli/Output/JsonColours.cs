@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace LogCluster.Cli.Output;
 
-/// <summary>Colours the names and values of JSON on a terminal, and keeps every byte of it.</summary>
+/// <summary>Adds JSON syntax highlighting for terminals, without reformatting the text.</summary>
 internal static class JsonColours
 {
     /// <summary>

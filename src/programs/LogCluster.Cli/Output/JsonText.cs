@@ -5,7 +5,7 @@ using System.Text.Json;
 
 namespace LogCluster.Cli.Output;
 
-/// <summary>Values as JSON.</summary>
+/// <summary>Formats output values as JSON.</summary>
 internal static class JsonText
 {
     /// <summary>The writer options. HTML escaping is off, so that the '+' of base64 stays readable.</summary>
@@ -43,7 +43,7 @@ internal static class JsonText
     }
 }
 
-/// <summary>Values as text for tables and CSV.</summary>
+/// <summary>Formats output values as text for table and CSV cells.</summary>
 internal static class CellText
 {
     public static string Of(object? value) =>

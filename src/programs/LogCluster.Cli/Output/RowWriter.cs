@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Output;
 /// </summary>
 internal abstract class RowWriter : IDisposable
 {
-    /// <summary>Called for a table without rows, which prints nothing. Other formats show that they are empty.</summary>
+    /// <summary>A callback for a table without rows, which would otherwise print nothing. Other output formats do not invoke it.</summary>
     public Action? WhenEmpty { get; set; }
 
     /// <summary>Creates the writer for an output format. A column may have another title in tables: <c>lagSeconds|behind</c>.</summary>
@@ -34,7 +34,7 @@ internal abstract class RowWriter : IDisposable
 }
 
 /// <summary>
-/// A readable table with numbers aligned to the right. It is as wide as necessary: a terminal wraps whole lines, not each cell.
+/// Writes rows as a text table with right-aligned numbers. Cells are never wrapped, so a line may exceed the terminal width.
 /// </summary>
 internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowWriter
 {
@@ -113,7 +113,7 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
     private readonly record struct Cell(string Text, int Width);
 }
 
-/// <summary>CSV as in RFC 4180, but with plain line feeds.</summary>
+/// <summary>Writes rows as CSV (RFC 4180), with LF line endings.</summary>
 internal sealed class CsvRowWriter : RowWriter
 {
     private readonly TextWriter _output;
@@ -139,7 +139,7 @@ internal sealed class CsvRowWriter : RowWriter
     public override void Dispose() => _output.Flush();
 }
 
-/// <summary>One JSON object for each row, in an array or one on each line. The columns are its field names.</summary>
+/// <summary>Writes each row as a JSON object keyed by column name, either in an array or one per line.</summary>
 internal sealed class JsonRowWriter(TextWriter output, string[] columns, JsonArray? array, bool ownsArray) : RowWriter
 {
     private readonly MemoryStream _line = new();
@@ -175,7 +175,7 @@ internal sealed class JsonRowWriter(TextWriter output, string[] columns, JsonArr
     }
 }
 
-/// <summary>The brackets and commas of a JSON array whose items come from several writers. Dispose closes it.</summary>
+/// <summary>Writes the brackets and commas of a JSON array whose items come from several writers. Dispose closes it.</summary>
 internal sealed class JsonArray(TextWriter output) : IDisposable
 {
     private bool _any;

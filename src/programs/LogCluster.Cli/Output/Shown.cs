@@ -5,23 +5,23 @@ internal enum Tone
 {
     Plain,
 
-    /// <summary>Green: in order.</summary>
+    /// <summary>Green: healthy.</summary>
     Good,
 
-    /// <summary>Yellow: worth a look.</summary>
+    /// <summary>Yellow: may require attention.</summary>
     Warning,
 
-    /// <summary>Red: needs someone.</summary>
+    /// <summary>Red: requires operator action.</summary>
     Bad,
 }
 
 /// <summary>
-/// A value for two readers: a table shows <paramref name="Text"/> in the colour of <paramref name="Tone"/>; JSON and CSV have the value
-/// itself.
+/// An output value with optional display formatting. Tables show <paramref name="Text"/> in the colour of <paramref name="Tone"/>, while
+/// JSON and CSV contain the raw value.
 /// </summary>
 internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Tone.Plain)
 {
-    /// <summary>The value without its text and colour.</summary>
+    /// <summary>Returns the raw value of a cell, without its display text and colour.</summary>
     public static object? ValueOf(object? value) => value is Shown shown ? shown.Value : value;
 
     public static Shown Seconds(double? seconds, Tone tone = Tone.Plain) =>
@@ -29,13 +29,13 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
 
     public static Shown Bytes(long? bytes, Tone tone = Tone.Plain) => new(bytes, bytes is null ? null : Units.Size(bytes.Value), tone);
 
-    /// <summary>The result of a pause or resume. JSON and CSV keep the values that scripts already parse.</summary>
+    /// <summary>Formats the result of a pause or resume. JSON and CSV keep the values that scripts already parse.</summary>
     public static Shown PauseOutcome(bool isPaused, bool hasChanged, string suffix = "") =>
         isPaused ? new("held", "paused")
         : hasChanged ? new("released", "resumed")
         : new($"was not held{suffix}", $"was not paused{suffix}");
 
-    /// <summary>The status of a group or queue. A table shows the JSON value Held as Paused.</summary>
+    /// <summary>Formats the status of a group or queue. A table shows the JSON value Held as Paused.</summary>
     public static Shown Status(bool isBad, string status) => BadIf(isBad, status) with { Text = status == "Held" ? "Paused" : status };
 
     /// <summary>Shows a value in red if <paramref name="isBad"/>, and plain otherwise.</summary>

@@ -6,16 +6,17 @@ using LogCluster.Metadata.Configuration;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Kafka's <c>config.providers</c> (KIP-297): a value may refer to an environment variable as <c>${env:NAME}</c>, to an entry of another
-/// properties file as <c>${file:PATH:KEY}</c>, or to a whole file as <c>${directory:PATH:FILE}</c>. Each provider has the name that the
-/// configuration gives it.
+/// Resolves references in settings through Kafka's <c>config.providers</c> (KIP-297). <c>${env:NAME}</c> reads an environment variable,
+/// <c>${file:PATH:KEY}</c> a properties file entry, and <c>${directory:PATH:FILE}</c> a whole file. The configuration defines the provider
+/// names.
 /// </summary>
 internal static partial class ConfigProviders
 {
     private const string Key = "config.providers";
 
     /// <summary>
-    /// Returns the values with every reference replaced. Null if one is wrong; <paramref name="fault"/> is then one plain sentence.
+    /// Replaces all provider references in the values. If a reference is invalid, returns null and sets <paramref name="fault"/> to the
+    /// error message.
     /// </summary>
     public static List<ConfigValue>? Resolve(List<ConfigValue> values, IDictionary environment, out string? fault)
     {

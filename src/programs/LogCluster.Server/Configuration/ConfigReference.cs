@@ -11,7 +11,7 @@ internal static class ConfigReference
 {
     private const int SuggestionsMax = 6;
 
-    /// <summary>The first entry whose words are in the name of a numeric key gives its unit.</summary>
+    /// <summary>Maps words in a numeric setting's name to its unit. The first matching entry applies.</summary>
     private static readonly (string Unit, string[] Words)[] Units =
     [
         ("bytes per second", ["bytes.per.second", "throttled.rate"]),
@@ -23,7 +23,7 @@ internal static class ConfigReference
         ("records", ["messages"]),
     ];
 
-    /// <summary>The table, and the keys that a node knows outside of it. Sorted by scope and name.</summary>
+    /// <summary>All known settings, including those defined outside <c>ConfigTable</c>, sorted by scope and name.</summary>
     public static IReadOnlyList<ConfigDefinition> All { get; } =
     [
         .. ConfigTable
@@ -36,8 +36,10 @@ internal static class ConfigReference
             .ThenBy(key => key.Name, StringComparer.Ordinal),
     ];
 
-    /// <summary>Explains every key of this name: nodes and topics share some names. Null for an unknown name.</summary>
-    /// <param name="config">Has the present value of a node's key.</param>
+    /// <summary>
+    /// Returns the documentation of a setting in each scope, such as node or topic, that defines it; null for an unknown name.
+    /// </summary>
+    /// <param name="config">Supplies the current value of a node setting.</param>
     public static string? Explain(string name, NodeConfig config)
     {
         var texts = All.Where(key => key.Name == name)
@@ -46,7 +48,7 @@ internal static class ConfigReference
         return texts.Count == 0 ? null : string.Join("\n\n", texts);
     }
 
-    /// <summary>A sentence with the keys that an unknown name may mean.</summary>
+    /// <summary>Returns a sentence that suggests settings similar to an unknown name.</summary>
     public static string Suggest(string name)
     {
         var similar = All.Where(key => key.HasEffect)
@@ -59,7 +61,7 @@ internal static class ConfigReference
         return similar.Count == 0 ? "It may be a client setting." : $"Similar settings: {string.Join(", ", similar)}.";
     }
 
-    /// <summary>The meaning and a list of facts, which read well as plain text and as Markdown.</summary>
+    /// <summary>Formats a setting's description, type, default and other properties as text that is also valid Markdown.</summary>
     public static string Describe(ConfigDefinition key)
     {
         List<string> lines = [key.HasEffect ? key.Documentation : "This Kafka setting has no effect in LogCluster.", ""];
@@ -82,7 +84,7 @@ internal static class ConfigReference
             _ => "client metrics subscriptions",
         };
 
-    /// <summary>The type, with the unit if the key has one.</summary>
+    /// <summary>Formats a setting's type, followed by its unit if it has one.</summary>
     public static string TypeOf(ConfigDefinition key)
     {
         var type = key.Type.ToString().ToLowerInvariant();

@@ -13,8 +13,8 @@ namespace LogCluster.Server.Configuration;
 internal static class ConfigSources
 {
     /// <summary>
-    /// Combines the file, the environment and the command line. Null if something is wrong; <paramref name="fault"/> is then one plain
-    /// sentence.
+    /// Loads the configuration from the file, the environment and the command line. If it is invalid, returns null and sets
+    /// <paramref name="fault"/> to the error message.
     /// </summary>
     /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
     public static NodeConfig? Load(
@@ -77,7 +77,8 @@ internal static class ConfigSources
     }
 
     /// <summary>
-    /// The full name of the machine, as in Kafka. Some machines resolve their name to localhost, which helps no other machine.
+    /// Returns the machine's fully qualified host name, as Kafka does. Falls back to the short name if DNS returns an unrelated name, such
+    /// as localhost.
     /// </summary>
     private static string LookUpHostName()
     {

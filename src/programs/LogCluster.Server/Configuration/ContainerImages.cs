@@ -11,7 +11,7 @@ namespace LogCluster.Server.Configuration;
 /// <param name="exists">Whether a file or directory exists.</param>
 internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists)
 {
-    /// <summary>Apache's image formats with this id where CLUSTER_ID is not set.</summary>
+    /// <summary>The cluster id that the Apache Kafka image uses if CLUSTER_ID is not set.</summary>
     private const string ApacheClusterId = "5L6g3nShT-eMCtK--X86sw";
 
     private const string OwnData = "data/meta.properties";
@@ -20,12 +20,10 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     /// <summary>The environment variables that may have the cluster id, in the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
 
-    /// <summary>Where Apache's and Bitnami's images look for a mounted file.</summary>
+    /// <summary>The paths at which the Apache and Bitnami images look for a mounted configuration file.</summary>
     private static readonly string[] MountedFiles = ["/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties"];
 
-    /// <summary>
-    /// Where users mount their volume, and the log directory of the image in it: Confluent's, and the two that Apache's has had.
-    /// </summary>
+    /// <summary>The volume mount points and log directories of the Confluent image and of two Apache image versions.</summary>
     private static readonly (string Mount, string Directory)[] Volumes =
     [
         ("/var/lib/kafka", "/var/lib/kafka/data"),
@@ -56,7 +54,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         "KAFKA_CERTIFICATE_PASSWORD",
     ];
 
-    /// <summary>The configuration file that a user has mounted for such an image; null without one.</summary>
+    /// <summary>The path of a configuration file mounted for the Apache or Bitnami image; null if there is none.</summary>
     public string? MountedFile => Array.Find(MountedFiles, path => exists(path));
 
     private bool IsBitnami => Text("KAFKA_CFG_PROCESS_ROLES") is not null;
@@ -67,13 +65,13 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     /// </summary>
     private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
 
-    /// <summary>True for an environment variable that <see cref="Complete"/> reads although it names no key.</summary>
+    /// <summary>Returns whether <see cref="Complete"/> handles an environment variable that does not map directly to a setting.</summary>
     public static bool Reads(string variable) =>
         ClusterIdVariables.Contains(variable, StringComparer.Ordinal) || ClientAuthKeyOf(variable) is not null;
 
     /// <summary>
-    /// Returns the values that the image would add to <paramref name="given"/>, which override them. Null if the node cannot do what the
-    /// variables ask for; <paramref name="fault"/> is then one plain sentence.
+    /// Returns the default settings that the image would add; values in <paramref name="given"/> override them. If the environment requests
+    /// unsupported behavior, returns null and sets <paramref name="fault"/> to the error message.
     /// </summary>
     public List<ConfigValue>? Complete(List<ConfigValue> given, out string? fault)
     {

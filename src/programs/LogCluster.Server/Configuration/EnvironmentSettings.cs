@@ -7,9 +7,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Settings in environment variables. <c>LOGCLUSTER_LOG_RETENTION_MS</c> stands for <c>log.retention.ms</c>, and so do
-/// <c>KAFKA_CFG_LOG_RETENTION_MS</c>, as in Bitnami's container image, and <c>KAFKA_LOG_RETENTION_MS</c>, as in those of Apache and
-/// Confluent. The first of these counts.
+/// Reads settings from environment variables. For example, <c>log.retention.ms</c> is set by <c>LOGCLUSTER_LOG_RETENTION_MS</c>,
+/// <c>KAFKA_CFG_LOG_RETENTION_MS</c> (Bitnami image) or <c>KAFKA_LOG_RETENTION_MS</c> (Apache and Confluent images), in that order of
+/// precedence.
 /// </summary>
 internal static partial class EnvironmentSettings
 {
@@ -18,7 +18,8 @@ internal static partial class EnvironmentSettings
     private const string BitnamiPrefix = "KAFKA_CFG_";
 
     /// <summary>
-    /// Environment variables with our prefix that are not configuration: the file to read, and those of images, logctl and tests.
+    /// The LOGCLUSTER_ environment variables that are not settings: the configuration file path, and variables for images, logctl and
+    /// tests.
     /// </summary>
     private static readonly string[] NotKeys =
     [
@@ -60,7 +61,7 @@ internal static partial class EnvironmentSettings
 
     /// <summary>
     /// Reads the settings from the environment; later values override earlier values. Unknown names with the Bitnami or LogCluster prefix
-    /// are included, because they are typos.
+    /// are included, so that they are reported as typos.
     /// </summary>
     public static List<ConfigValue> Read(IDictionary environment) =>
         [
@@ -71,7 +72,7 @@ internal static partial class EnvironmentSettings
             .. Of(environment, Prefix, NotKeys).OrderBy(IsKnown).Select(WithOwnPrefix),
         ];
 
-    /// <summary>The <c>KAFKA_</c> variables that name no setting, each with the nearest key. They are ignored, as in Kafka.</summary>
+    /// <summary>Lists the <c>KAFKA_</c> variables that name no setting, each with the nearest key. They are ignored, as in Kafka.</summary>
     public static IReadOnlyList<string> Ignored(IDictionary environment) =>
         [
             .. OfKafka(environment)
@@ -105,7 +106,8 @@ internal static partial class EnvironmentSettings
             .Replace("..", "_", StringComparison.Ordinal);
 
     /// <summary>
-    /// Lets <c>LOGCLUSTER_LOG_LEVEL</c> set <c>logcluster.log.level</c>. The full name, <c>LOGCLUSTER_LOGCLUSTER_LOG_LEVEL</c>, wins.
+    /// Adds the <c>logcluster.</c> prefix where required, so that <c>LOGCLUSTER_LOG_LEVEL</c> sets <c>logcluster.log.level</c>. The full
+    /// name, <c>LOGCLUSTER_LOGCLUSTER_LOG_LEVEL</c>, wins.
     /// </summary>
     private static ConfigValue WithOwnPrefix(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, $"logcluster.{value.Key}") is { } own ? value with { Key = own.Name } : value;

@@ -42,7 +42,7 @@ internal sealed partial class RabbitImage
         ("consumer_timeout", "amqp.consumer.timeout.ms"),
     ];
 
-    /// <summary>The served settings, by the one key that stands for all their spellings.</summary>
+    /// <summary>The supported RabbitMQ settings, by canonical key.</summary>
     private readonly Dictionary<string, RabbitSetting> _served = new(StringComparer.Ordinal);
     private readonly List<RabbitSetting> _unserved = [];
 
@@ -66,18 +66,18 @@ internal sealed partial class RabbitImage
     private RabbitSetting? NamedUser => _served.GetValueOrDefault("default_user") ?? _served.GetValueOrDefault("default_pass");
 
     /// <summary>
-    /// Reads the RabbitMQ settings. Returns null outside the image for a node without AMQP, where the environment variables belong to
-    /// another application.
+    /// Reads the RabbitMQ settings. Returns null if the node has no AMQP listener and is not in the RabbitMQ replacement image. Any
+    /// RabbitMQ environment variables then belong to another application.
     /// </summary>
     public static RabbitImage? Find(IDictionary environment, bool hasAmqp) =>
         hasAmqp || environment[RabbitSettings.DataVariable] is string { Length: > 0 }
             ? Explained(() => new RabbitImage(RabbitSettings.Read(environment)))
             : null;
 
-    /// <summary>Whether every port asks for authentication because of these settings.</summary>
+    /// <summary>Returns whether the RabbitMQ settings have enabled authentication on all listeners.</summary>
     public static bool HasAddedLogins(NodeConfig config) => config.Effective("authorizer.class.name").Origin == LoginsOrigin;
 
-    /// <summary>Returns the values that these settings add to <paramref name="given"/>, which override them.</summary>
+    /// <summary>Returns the node settings derived from the RabbitMQ settings. Values in <paramref name="given"/> override them.</summary>
     public List<ConfigValue> Complete(List<ConfigValue> given)
     {
         bool IsGiven(string key) => given.Exists(value => value.Key == key);

@@ -3,7 +3,7 @@ using LogCluster.Rules.Patterns;
 
 namespace LogCluster.Server.Configuration;
 
-/// <summary>The table that decides what each RabbitMQ setting does here, by its key and its value. The first matching row counts.</summary>
+/// <summary>Classifies how LogCluster handles each RabbitMQ setting, by key and value. The first matching rule applies.</summary>
 internal static class RabbitKeys
 {
     /// <summary>Other spellings of supported keys.</summary>
@@ -16,7 +16,9 @@ internal static class RabbitKeys
         ["management.listener.ip"] = "management.tcp.ip",
     };
 
-    /// <summary>Keys are separated by spaces, and a star matches any text. A row without a test matches every value.</summary>
+    /// <summary>
+    /// The classification rules. Each lists space-separated keys, where * matches any text. A rule without a predicate matches every value.
+    /// </summary>
     private static readonly (RabbitEffect Effect, string Keys, Func<string, bool>? Accepts)[] Rows =
     [
         (RabbitEffect.Applied, "default_user default_pass default_vhost cluster_name load_definitions data_dir mnesia_base", IsText),
@@ -98,17 +100,17 @@ internal static class RabbitKeys
         string.Join(' ', options.Split(' ').Select(option => $"ssl_options.{option} management.ssl.{option}"));
 }
 
-/// <summary>What a RabbitMQ setting does here.</summary>
+/// <summary>How LogCluster handles a RabbitMQ setting.</summary>
 internal enum RabbitEffect
 {
-    /// <summary>In rabbitmq.conf it prevents startup, as in RabbitMQ. Elsewhere it is ignored.</summary>
+    /// <summary>An unrecognized setting. It prevents startup if it is in rabbitmq.conf, as in RabbitMQ, and is otherwise ignored.</summary>
     Unknown,
     Applied,
 
-    /// <summary>The node behaves that way anyway.</summary>
+    /// <summary>A setting that matches LogCluster's default behavior.</summary>
     Default,
 
-    /// <summary>It has no effect, and the log says so.</summary>
+    /// <summary>An unsupported setting, which is ignored and logged.</summary>
     Ignored,
 
     /// <summary>An unsupported security setting, which prevents startup.</summary>

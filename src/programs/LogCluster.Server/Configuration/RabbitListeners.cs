@@ -17,7 +17,7 @@ internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting>
             .FirstOrDefault()
         ?? applied.GetValueOrDefault("listeners.tcp");
 
-    /// <summary>The addresses beyond one for each of AMQP, AMQPS and the management API.</summary>
+    /// <summary>The ignored extra listener addresses. Only one address each is supported for AMQP, AMQPS and the management API.</summary>
     public IEnumerable<RabbitSetting> Unused =>
         [.. Below("listeners.tcp.").Skip(1), .. Below("listeners.ssl.").Skip(1), .. HasHttps ? Below("management.tcp.") : []];
 

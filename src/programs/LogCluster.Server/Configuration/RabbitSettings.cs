@@ -4,8 +4,8 @@ using System.Text.RegularExpressions;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Reads the settings that were written for RabbitMQ: its environment variables, rabbitmq.conf and conf.d, and the plain values of Erlang's
-/// formats. Each gets the key that it has in rabbitmq.conf, if it has one. Throws <see cref="IOException"/> for a file that cannot be read.
+/// Reads RabbitMQ settings from environment variables, rabbitmq.conf, conf.d, and simple values in Erlang formats. Keys are converted to
+/// their rabbitmq.conf names where possible. Throws <see cref="IOException"/> for an unreadable file.
 /// </summary>
 internal static partial class RabbitSettings
 {
@@ -130,7 +130,7 @@ internal static partial class RabbitSettings
 }
 
 /// <summary>One RabbitMQ setting and its source.</summary>
-/// <param name="Origin">Names it for the user, without its value.</param>
+/// <param name="Origin">Identifies the setting in messages, without revealing its value.</param>
 internal sealed record RabbitSetting(string Key, string Value, string Origin)
 {
     /// <summary>Whether it is a line of rabbitmq.conf or conf.d, in which every key must be known.</summary>

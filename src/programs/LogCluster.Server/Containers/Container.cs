@@ -15,17 +15,20 @@ namespace LogCluster.Server.Containers;
 internal static partial class Container
 {
     /// <summary>
-    /// The path of the readiness socket. A container may write to /dev/shm even if its root is read-only. Containers may share it, but not
-    /// their mount namespace.
+    /// The path of the readiness socket in /dev/shm, which is writable even with a read-only root. The name includes the mount namespace,
+    /// because containers may share /dev/shm.
     /// </summary>
     public static string ReadinessPath => $"/dev/shm/logcluster-{new FileInfo("/proc/self/ns/mnt").LinkTarget}.sock";
 
-    /// <summary>The host, as the virtual machines of Docker Desktop and of podman see it.</summary>
+    /// <summary>The host's IP addresses as seen from the Docker Desktop and Podman virtual machines.</summary>
     private static readonly string[] DesktopHosts = ["192.168.65.1", "192.168.127.1"];
 
     private static bool IsInside => Environment.GetEnvironmentVariable("LOGCLUSTER_CONTAINER") == "true";
 
-    /// <summary>Adds <see cref="NodeConfig.PortForwarders"/>, except in Kubernetes, where the gateway also forwards other pods.</summary>
+    /// <summary>
+    /// Sets <see cref="NodeConfig.PortForwarders"/> in a container, to recognize clients on the host. Skipped in Kubernetes, where the
+    /// gateway also forwards traffic from other pods.
+    /// </summary>
     public static NodeConfig Adapt(NodeConfig config, ILoggerFactory logging)
     {
         if (!IsInside || Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST") is not null)
@@ -65,7 +68,8 @@ internal static partial class Container
     }
 
     /// <summary>
-    /// Rootless podman forwards from the container's own address; Docker and rootful podman from the gateway of their bridge.
+    /// Returns the source addresses of connections forwarded from the host. Rootless podman forwards from the container's own address;
+    /// Docker and rootful podman from the gateway of their bridge.
     /// </summary>
     private static IEnumerable<IPAddress> ForwardersOf(NetworkInterface device)
     {
@@ -74,7 +78,9 @@ internal static partial class Container
         return IsPaired(device) ? own.Concat(properties.GatewayAddresses.Select(gateway => gateway.Address)) : own;
     }
 
-    /// <summary>True for one end of a veth pair. In the network of the host, the gateway is another machine.</summary>
+    /// <summary>
+    /// Returns whether a network interface is one end of a veth pair. This excludes host networking, where the gateway is another machine.
+    /// </summary>
     private static bool IsPaired(NetworkInterface device)
     {
         var folder = $"/sys/class/net/{device.Name}";

@@ -4,8 +4,8 @@ using System.Text;
 namespace LogCluster.Server.Containers;
 
 /// <summary>
-/// A Unix socket that sends each connection <see cref="Ready"/> or the reasons against it, until it is disposed. So a health check needs
-/// no port, certificate or authentication, whatever the listeners are.
+/// Serves the node's readiness on a Unix socket until disposed: each connection receives <see cref="Ready"/> or the reasons why the node is
+/// not ready. Health checks therefore require no port, certificate or authentication.
 /// </summary>
 internal sealed class ReadinessSocket : IDisposable
 {
@@ -17,7 +17,7 @@ internal sealed class ReadinessSocket : IDisposable
     private readonly Socket _listener = NewSocket();
 
     /// <summary>Starts listening on a Unix socket.</summary>
-    /// <param name="reasonsNotReady">Called on the thread pool.</param>
+    /// <param name="reasonsNotReady">Returns why the node is not ready. It is called on the thread pool.</param>
     public ReadinessSocket(string path, Func<IReadOnlyList<string>> reasonsNotReady)
     {
         // A killed node leaves its file. That of a running one stays, and the next line fails.

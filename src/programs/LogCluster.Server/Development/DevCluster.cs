@@ -8,7 +8,7 @@ internal static class DevCluster
     /// <summary>Runs the nodes, and returns the exit code after all have exited.</summary>
     /// <param name="arguments">Each node gets these arguments. They override the settings of the layout.</param>
     /// <param name="stop">Completes when the nodes must stop cleanly.</param>
-    /// <param name="kill">Completes when the user no longer waits for that.</param>
+    /// <param name="kill">Completes when the nodes must be killed without a clean shutdown.</param>
     public static async Task<int> RunAsync(DevLayout layout, IReadOnlyList<string> arguments, Task stop, Task kill)
     {
         var nodes = new List<DevNode>();

@@ -1,7 +1,7 @@
 namespace LogCluster.Server.Development;
 
 /// <summary>The ports and directories of the nodes of <c>logcluster dev</c>. Their ids start at 1, and all listen on loopback.</summary>
-/// <param name="Port">The port for clients of node 1. The other nodes have the next ones.</param>
+/// <param name="Port">The client port of node 1. The other nodes use consecutive ports.</param>
 internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.DefaultPort, string? GivenDirectory = null)
 {
     /// <summary>The most nodes that <c>logcluster dev</c> starts. Each node is a voter, and a larger quorum only gets slower.</summary>
@@ -31,23 +31,27 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
                   kcat -b {AddressOf(1)} -C -t greetings -o beginning -e
                 """;
 
-    /// <summary><c>logcluster.http.listener</c> as the user gave it. The first node gets it, and the others the next ports.</summary>
+    /// <summary>
+    /// The user's <c>logcluster.http.listener</c> value. Node 1 uses this address, and the other nodes use consecutive ports.
+    /// </summary>
     public string? HttpListener { get; init; }
 
-    /// <summary>The settings that override the user's, because nodes cannot share them.</summary>
+    /// <summary>Returns one node's overrides for user-configured listeners, so that each node has its own ports.</summary>
     public string[] OverridesOf(int id) =>
         [.. Moved("logcluster.http.listener", HttpListener, id), .. GivenListeners.SelectMany(given => Moved(given.Key, given.Value, id))];
 
-    /// <summary>The module listeners that the user has configured. They move like <see cref="HttpListener"/>.</summary>
+    /// <summary>
+    /// The module listeners that the user has configured. Nodes use consecutive ports, as for <see cref="HttpListener"/>.
+    /// </summary>
     public IReadOnlyList<(string Key, string? Value)> GivenListeners { get; init; } = [];
 
-    /// <summary>The other module listeners, on their default ports.</summary>
+    /// <summary>The module listeners that the user has not configured, on their default ports.</summary>
     public IReadOnlyList<DevListener> Listeners { get; init; } = [];
 
     private string Addresses =>
         ConsoleAdvice + string.Concat(Listeners.Select(listener => listener.Advice(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")));
 
-    /// <summary>False if the user has chosen another listener for the console, or none.</summary>
+    /// <summary>Whether the console uses its default listener; false if the user has changed or disabled it.</summary>
     public bool HasUsualConsole { get; init; } = true;
 
     private string ConsoleAdvice =>
@@ -82,7 +86,9 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
         ];
     }
 
-    /// <summary>Says why these nodes would not serve the data that the directory has; null if they would.</summary>
+    /// <summary>
+    /// Returns an error message if this layout's nodes would not serve all existing data in the directory; otherwise null.
+    /// </summary>
     public string? FindConflict()
     {
         var formerCount = Enumerable.Range(1, NodeCountMax).LastOrDefault(id => HasData(DataOf(id)));

@@ -5,7 +5,9 @@ using LogCluster.Core;
 
 namespace LogCluster.Server.Development;
 
-/// <summary>The process of one node of a <see cref="DevCluster"/>. Its output goes to a file. Dispose it after it has ended.</summary>
+/// <summary>
+/// Runs one node of a <see cref="DevCluster"/> as a child process, with its output in a file. Dispose it after the process exits.
+/// </summary>
 internal sealed partial class DevNode : IDisposable
 {
     private const int TerminateSignal = 15;
@@ -53,7 +55,10 @@ internal sealed partial class DevNode : IDisposable
     /// <summary>Completes when clients can connect.</summary>
     public Task Ready => _ready.Task;
 
-    /// <summary>Completes after the last line of output. Only then <see cref="ExitCode"/> and <see cref="Outcome"/> are valid.</summary>
+    /// <summary>
+    /// Completes when the process has exited and its output has been read. <see cref="ExitCode"/> and <see cref="Outcome"/> are valid only
+    /// afterwards.
+    /// </summary>
     public Task Ended { get; }
 
     public int ExitCode => _process.ExitCode;

@@ -7,8 +7,8 @@ using LogCluster.Rules;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// <c>/groups</c> and <c>/groups/NAME/lag</c>: the groups that this node coordinates, as JSON. 503 while the node starts or loads groups,
-/// 403 without permission, 404 for an unknown group. Thread-safe.
+/// Serves <c>/groups</c> and <c>/groups/NAME/lag</c> as JSON for the groups that this node coordinates. Returns 503 during startup or group
+/// loading, 403 without permission, and 404 for an unknown group. Thread-safe.
 /// </summary>
 internal sealed class GroupPages(BrokerNode node)
 {

@@ -17,9 +17,9 @@ using Microsoft.AspNetCore.Http;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// The pages of <c>logcluster.http.listener</c>: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get
-/// no work), <c>/health/safe-to-stop</c> (503 with the reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with
-/// the last lines, and those of <see cref="GroupPages"/>. Thread-safe.
+/// Serves the endpoints of <c>logcluster.http.listener</c>: <c>/health/live</c>, <c>/health/ready</c>, <c>/health/safe-to-stop</c>,
+/// <c>/metrics</c>, <c>/log</c> (recent lines) and <see cref="GroupPages"/>. The readiness and safe-to-stop checks return 503 with the
+/// reasons when they fail. Thread-safe.
 /// </summary>
 internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, RecentLines log)
 {
@@ -27,7 +27,9 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private const int WaitSecondsMax = 600;
 
     /// <summary>Registers the routes of all pages on a server.</summary>
-    /// <param name="hosts">Counts only on loopback. Elsewhere, scrapers and probes use names that the node cannot know.</param>
+    /// <param name="hosts">
+    /// The allowed host names, enforced only on loopback. Elsewhere, scrapers and probes use names that the node cannot know.
+    /// </param>
     public void Map(HttpServer server, AllowedHosts hosts)
     {
         var (app, groups) = (server.App, new GroupPages(node));
@@ -125,7 +127,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         return HttpPage.Json(safety.IsSafe ? 200 : 503, report);
     }
 
-    /// <summary>Reads how long a request wants to wait; null for a query that is not valid.</summary>
+    /// <summary>Parses the <c>wait</c> query parameter; zero if it is absent, and null if the query is invalid.</summary>
     private static TimeSpan? WaitOf(string query) =>
         query.Length == 0 ? TimeSpan.Zero
         : query.StartsWith(WaitParameter, StringComparison.Ordinal)
@@ -154,7 +156,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         sentences is [] || access.SeesEverything() ? sentences : [$"The details are hidden. {PageAccess.Hidden}"];
 }
 
-/// <summary>The response to the request for a page.</summary>
+/// <summary>The status, content type and body of an HTTP response.</summary>
 internal sealed record HttpPage(int Status, string ContentType, ReadOnlyMemory<byte> Body)
 {
     /// <summary>Creates a JSON response that ends with a line break, for curl users.</summary>

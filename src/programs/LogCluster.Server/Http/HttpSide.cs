@@ -9,9 +9,8 @@ using LogCluster.Server.Metrics;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Health and metrics over HTTP: served if <c>logcluster.http.listener</c> is set, and metrics sent if <c>logcluster.otlp.endpoint</c> is.
-/// Without either, nothing is measured and no code for HTTP is even loaded. Created before the node, which takes its meters from here.
-/// Disposing stops it.
+/// Serves health and metrics on <c>logcluster.http.listener</c>, and exports metrics to <c>logcluster.otlp.endpoint</c>. If neither is set,
+/// no metrics are collected and no HTTP code is loaded. Create it before the node, which uses its meters, and dispose it to stop.
 /// </summary>
 internal sealed class HttpSide : IAsyncDisposable
 {
@@ -35,8 +34,8 @@ internal sealed class HttpSide : IAsyncDisposable
         IsSet(config.HttpListener) || IsSet(config.OtlpEndpoint) ? new HttpSide(config, log) : null;
 
     /// <summary>
-    /// Checks the settings without a start. Throws <see cref="BrokerConfigurationException"/> with one plain sentence if
-    /// <see cref="StartAsync"/> would.
+    /// Validates the HTTP and OTLP settings without starting anything. Throws <see cref="BrokerConfigurationException"/> for settings that
+    /// <see cref="StartAsync"/> would reject.
     /// </summary>
     public static void Check(NodeConfig config)
     {

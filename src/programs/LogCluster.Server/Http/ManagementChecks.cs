@@ -6,7 +6,7 @@ using LogCluster.Core.Security;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// The health checks of RabbitMQ's management API that are about this node. They work while it cannot serve AMQP. Thread-safe.
+/// Implements the node health checks of the RabbitMQ management API. They work even while the node cannot serve AMQP. Thread-safe.
 /// </summary>
 /// <param name="own">The port of the API itself, and whether it has TLS.</param>
 internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) own)

@@ -47,8 +47,8 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodiesOfUsers = new();
 
     /// <summary>
-    /// Returns the management API's listener address; null if the API is disabled. Throws <see cref="BrokerConfigurationException"/> with
-    /// one plain sentence.
+    /// Returns the management API's listener address; null if the API is disabled. Throws <see cref="BrokerConfigurationException"/> if the
+    /// address is invalid.
     /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.AmqpManagementListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
@@ -100,8 +100,8 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     }
 
     /// <summary>
-    /// Returns whether the guest user is accepted. An unauthenticated listener beside an authenticated listener is meant for nodes, and its
-    /// anonymous user may be a super user.
+    /// Returns whether the guest user is accepted, which requires that no listener demands authentication. In a mixed setup, the
+    /// unauthenticated listener is meant for nodes, and its anonymous user may be a super user.
     /// </summary>
     public static bool AdmitsGuest(BrokerNode node) =>
         !node.Authentication.HasUsers && node.Addresses.All(listener => node.Authentication.AdmitsStrangers(listener.Name));
@@ -114,7 +114,8 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     }
 
     /// <summary>
-    /// Returns the rejection for an unsafe browser request, or null. A DNS rebinding attacker knows the guest password, but no other.
+    /// Returns an error response for an unsafe browser request, or null. Host names are checked only if guest is accepted, because a DNS
+    /// rebinding attacker knows no other password.
     /// </summary>
     private ManagementResponse? RefusalOf(HttpRequest request) =>
         CrossSite.IsFromPage(request) ? ManagementResponse.Error(403, "forbidden", "This API rejects requests from web pages.")

@@ -12,13 +12,14 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Server.Http;
 
-/// <summary>Runs the web console of a broker that is ready. A failure costs only the console.</summary>
+/// <summary>Runs the web console once the broker is ready. A console failure does not affect the broker.</summary>
 internal static partial class NodeConsole
 {
     public const string ListenerKey = "logcluster.console.listener";
 
     /// <summary>
-    /// Reads the address of the console. Null without a console. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// Returns the console's listener address; null if the console is disabled. Throws <see cref="BrokerConfigurationException"/> if the
+    /// address is invalid.
     /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.ConsoleListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;

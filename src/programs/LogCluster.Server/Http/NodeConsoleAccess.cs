@@ -16,8 +16,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Makes the console a client of this node, with the password or token of each user. So every call meets the same authorizer, quotas and
-/// audit log as that user's other clients. Thread-safe.
+/// Connects the console to this node with each user's own password or token. Console calls are therefore subject to the same authorization,
+/// quotas and audit logging as that user's other clients. Thread-safe.
 /// </summary>
 internal sealed partial class NodeConsoleAccess : IConsoleAccess
 {
@@ -30,8 +30,8 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
     private readonly bool _isAnonymous;
 
     /// <summary>
-    /// Chooses the listeners through which the console calls. Throws <see cref="BrokerConfigurationException"/> if a browser has no way to
-    /// say who it is.
+    /// Selects the listeners that the console connects to. Throws <see cref="BrokerConfigurationException"/> if no authentication method is
+    /// usable from a browser.
     /// </summary>
     public NodeConsoleAccess(BrokerNode node, NodeConfig config)
     {
@@ -168,7 +168,10 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         };
     }
 
-    /// <summary>Dials this node directly, below TLS, which still checks the certificate for the advertised name.</summary>
+    /// <summary>
+    /// Redirects connections for this node's advertised address to its local address. TLS still verifies the certificate against the
+    /// advertised name.
+    /// </summary>
     private sealed class Shortcut(IDialer network, PeerAddress named, PeerAddress local) : IDialer
     {
         public ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation) =>

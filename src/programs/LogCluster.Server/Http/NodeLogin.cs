@@ -5,14 +5,16 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.Server.Http;
 
-/// <summary>The login on every HTTP port of a node: the users and the certificates of its other listeners. Thread-safe.</summary>
+/// <summary>
+/// Authenticates requests on a node's HTTP ports, with the same users and certificates as its other listeners. Thread-safe.
+/// </summary>
 internal sealed class NodeLogin(NodeAuthentication node) : IHttpLogin
 {
     public bool HasUsers => node.HasUsers;
 
     /// <summary>
-    /// Reads the setting of an HTTP listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence if the setting
-    /// cannot be used.
+    /// Creates an HTTP endpoint with authentication and optional TLS from a listener setting. Throws
+    /// <see cref="BrokerConfigurationException"/> if the setting is invalid.
     /// </summary>
     /// <param name="key">The name of a setting for an HTTP listener, whose value is <paramref name="listener"/>.</param>
     public static HttpEndpoint EndpointOf(NodeAuthentication node, string key, string listener) =>

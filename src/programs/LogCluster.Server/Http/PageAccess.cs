@@ -4,7 +4,7 @@ using LogCluster.Node.Authorization;
 
 namespace LogCluster.Server.Http;
 
-/// <summary>Keeps the names of topics and groups out of the pages of a caller who may not describe them.</summary>
+/// <summary>Hides topic and group names in HTTP responses from callers without permission to describe them.</summary>
 internal static class PageAccess
 {
     public const string Hidden =
@@ -19,7 +19,7 @@ internal static class PageAccess
         && access.AllowsAll(AclOperation.Describe, ResourceType.Group)
         && access.AllowsAll(AclOperation.Describe, ResourceType.TransactionalId);
 
-    /// <summary>Removes the series of such topics and groups from a text in Prometheus' format.</summary>
+    /// <summary>Filters Prometheus text, removing the series of topics and groups that the caller may not describe.</summary>
     public static ReadOnlyMemory<byte> VisibleSeries(this Access access, ReadOnlyMemory<byte> text)
     {
         if (access.IsUnlimited)
@@ -37,7 +37,7 @@ internal static class PageAccess
         bool IsVisible(ResourceType type, string? name) => name is null || access.Allows(AclOperation.Describe, new(type, name));
     }
 
-    /// <summary>The value of a label, without its escapes; null if the line has no such label.</summary>
+    /// <summary>Extracts the unescaped value of a label from a Prometheus line; null if the label is absent.</summary>
     private static string? ValueAfter(string opening, string line)
     {
         var at = line.IndexOf(opening, StringComparison.Ordinal);

@@ -10,12 +10,12 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Server.Http;
 
-/// <summary>Opens the port of the schema registry on a broker that is ready. A failure costs only that port.</summary>
+/// <summary>Opens the schema registry's HTTP port once the broker is ready. A failure affects only that port.</summary>
 internal static partial class RegistryPort
 {
     /// <summary>
     /// Returns the schema registry's listener address; null if the registry is disabled. Throws <see cref="BrokerConfigurationException"/>
-    /// with one plain sentence.
+    /// if the address is invalid.
     /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.SchemaRegistryListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, RegistryCall.ListenerKey) : null;

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 namespace LogCluster.Server.Logging;
 
 /// <summary>
-/// The node's log on standard output. Create it after the <see cref="StandardStreams"/>, which keep a slow or broken output from
-/// stopping the node. Disposing hands the last lines to them.
+/// Writes the node's log to standard output. Create it after <see cref="StandardStreams"/>, which prevents slow or broken output from
+/// blocking the node. Disposing flushes the remaining lines to those streams.
 /// </summary>
 internal sealed class ConsoleLog : IDisposable
 {

@@ -18,7 +18,10 @@ internal sealed class LineFormatter() : ConsoleFormatter("logcluster")
 {
     private const string TemplateField = "{OriginalFormat}";
 
-    /// <summary>Leaves letters of all languages, and quotes in messages, readable: no browser reads the log as HTML.</summary>
+    /// <summary>
+    /// The JSON writer options. Relaxed escaping keeps non-ASCII letters and quotes readable, and is safe because logs are not rendered as
+    /// HTML.
+    /// </summary>
     private static readonly JsonWriterOptions JsonOptions = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     private volatile string _format = "text";
@@ -63,7 +66,7 @@ internal sealed class LineFormatter() : ConsoleFormatter("logcluster")
         );
     }
 
-    /// <summary>The priorities of syslog, which the journal reads from the beginning of a line.</summary>
+    /// <summary>Maps a log level to the syslog priority that the systemd journal reads from the line prefix.</summary>
     private static int PriorityOf(LogLevel level) =>
         level switch
         {

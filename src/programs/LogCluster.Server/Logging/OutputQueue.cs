@@ -3,8 +3,8 @@ using System.Text;
 namespace LogCluster.Server.Logging;
 
 /// <summary>
-/// A writer that neither waits nor fails. Its own thread passes the text on; text that finds the queue full, or cannot be written, is
-/// lost. Disposing waits a moment for the last lines. Thread-safe.
+/// A non-blocking writer that queues text for a background thread. Text is dropped if the queue is full or the write fails. Disposing waits
+/// briefly for the queue to drain. Thread-safe.
 /// </summary>
 internal sealed class OutputQueue : TextWriter
 {
@@ -19,7 +19,7 @@ internal sealed class OutputQueue : TextWriter
     private long _lostCount;
 
     /// <summary>Creates the queue and starts its writer thread.</summary>
-    /// <param name="tryWrite">May block without end. Returns false if the text is lost.</param>
+    /// <param name="tryWrite">Writes the text, and returns false on failure. It may block indefinitely.</param>
     public OutputQueue(Func<string, bool> tryWrite)
     {
         _tryWrite = tryWrite;
@@ -72,7 +72,7 @@ internal sealed class OutputQueue : TextWriter
             Lost?.Invoke(count);
     }
 
-    /// <summary>Waits for a line; it is null after the end.</summary>
+    /// <summary>Waits for the next line and dequeues it; null once the queue is closed and empty.</summary>
     private string? Take()
     {
         lock (_lines)

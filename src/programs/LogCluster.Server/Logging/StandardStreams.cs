@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Logging;
 
 /// <summary>
-/// Puts an <see cref="OutputQueue"/> behind <see cref="Console.Out"/> and <see cref="Console.Error"/>. So a full disk, a full pipe or a
-/// closed descriptor costs lines, but never the node. Create it before any file is opened, and dispose it last.
+/// Redirects <see cref="Console.Out"/> and <see cref="Console.Error"/> through an <see cref="OutputQueue"/>. A full disk, full pipe or
+/// closed descriptor then drops log lines instead of stopping the node. Create it before any file is opened, and dispose it last.
 /// </summary>
 internal sealed partial class StandardStreams : IDisposable
 {
@@ -34,7 +34,7 @@ internal sealed partial class StandardStreams : IDisposable
         Console.SetError(_errors);
     }
 
-    /// <summary>Lets the log say how many of its lines were lost.</summary>
+    /// <summary>Registers the logger that reports how many output lines were dropped.</summary>
     public void ReportTo(ILoggerFactory logging)
     {
         var logger = logging.CreateLogger(LogLevels.NameOf(LogArea.Node));

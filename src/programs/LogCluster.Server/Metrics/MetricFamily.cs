@@ -4,15 +4,15 @@ using System.Diagnostics.Metrics;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one lookup, no allocation,
-/// and no lock that other processors want.
+/// Stores the time series of one metric instrument. Thread-safe. Every request records measurements, so updating an existing series
+/// requires one lookup, no allocation and no contended lock.
 /// </summary>
 internal sealed class MetricFamily
 {
-    /// <summary>The most series of one instrument. Beyond that, measurements share a series without labels.</summary>
+    /// <summary>The maximum number of series per instrument. Beyond that, measurements share a series without labels.</summary>
     public const int SeriesMax = 20_000;
 
-    /// <summary>Upper bounds in seconds, from a read of the page cache to a client's timeout.</summary>
+    /// <summary>The default histogram bucket bounds in seconds, ranging from a page cache read to a client timeout.</summary>
     private static readonly double[] DefaultBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
     private readonly Lock _creating = new();
@@ -76,8 +76,8 @@ internal sealed class MetricFamily
     }
 
     /// <summary>
-    /// Starts a collection, and removes the observed series that the previous collection did not measure. Only a collection measures them,
-    /// and one runs at a time.
+    /// Starts a collection of an observable instrument, and removes series that the previous collection did not report. Only collections
+    /// update these series, and collections never overlap.
     /// </summary>
     public void BeginObservation()
     {
@@ -103,7 +103,7 @@ internal enum MetricKind
     Histogram,
 }
 
-/// <summary>The measurements of a histogram between two bounds. Any other instrument has one bucket for all its measurements.</summary>
+/// <summary>The count and sum of the measurements in one histogram bucket. Other instruments use a single bucket.</summary>
 internal readonly record struct MetricBucket(long Count, double Sum);
 
 /// <summary>
@@ -112,7 +112,7 @@ internal readonly record struct MetricBucket(long Count, double Sum);
 /// <param name="bucketCount">0 for an observed instrument, which has only its last value.</param>
 internal sealed class MetricSeries(MetricLabels labels, int bucketCount)
 {
-    /// <summary>Beyond this number processors share their buckets, which bounds the memory of a series.</summary>
+    /// <summary>The maximum number of per-processor bucket sets, which bounds a series' memory. Additional processors share sets.</summary>
     private static readonly int StripesMax = Math.Min(Environment.ProcessorCount, 16);
 
     private readonly MetricBucket[]?[] _stripes = bucketCount == 0 ? [] : new MetricBucket[]?[StripesMax];
@@ -120,7 +120,7 @@ internal sealed class MetricSeries(MetricLabels labels, int bucketCount)
 
     public MetricLabels Labels => labels;
 
-    /// <summary>The number of the collection that observed it last.</summary>
+    /// <summary>The sequence number of the last collection that observed this series.</summary>
     public int Observation { get; private set; }
 
     public void Observe(double value, int observation)

@@ -26,7 +26,7 @@ internal sealed class MetricLabels
 
     private static string TextOf(object? value) => value as string ?? value?.ToString() ?? "";
 
-    /// <summary>Finds labels by the tags of a measurement, without creating any.</summary>
+    /// <summary>Compares label sets with measurement tags, so that a series lookup allocates no labels.</summary>
     internal sealed class TagComparer
         : IEqualityComparer<MetricLabels>,
             IAlternateEqualityComparer<ReadOnlySpan<KeyValuePair<string, object?>>, MetricLabels>

@@ -4,8 +4,8 @@ using System.Diagnostics.Metrics;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Collects the instruments of the meters that it created. As the factory of the meters it sees only those of its own node. Thread-safe;
-/// disposing ends the measurements.
+/// Creates a node's meters and collects their measurements, ignoring all other meters in the process. Thread-safe; disposing stops
+/// collection.
 /// </summary>
 internal sealed class MetricsCollector : IMeterFactory
 {
@@ -36,9 +36,7 @@ internal sealed class MetricsCollector : IMeterFactory
         return meter;
     }
 
-    /// <summary>
-    /// Measures what is only measured on demand, and then calls <paramref name="read"/> for each instrument, in the order of their names.
-    /// </summary>
+    /// <summary>Polls the observable instruments, then calls <paramref name="read"/> for each instrument in name order.</summary>
     public void Collect(Action<MetricFamily> read)
     {
         lock (_observing)

@@ -13,16 +13,17 @@ using OpenTelemetry.Resources;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Sends the metrics of a node through OpenTelemetry's exporter, which reads its headers and more from the OTEL_* variables. A missing
-/// receiver costs one line in the log, and no counts, because the values are cumulative. Create it before the node starts; disposing stops
-/// it.
+/// Exports a node's metrics over OTLP. Headers and other options come from the OTEL_* environment variables. An unreachable receiver is
+/// logged once, and no counts are lost because values are cumulative. Create it before the node starts, and dispose it to stop.
 /// </summary>
 internal sealed partial class OtlpExporter : IAsyncDisposable
 {
     public const string EndpointKey = "logcluster.otlp.endpoint";
     private const string ProtocolVariable = "OTEL_EXPORTER_OTLP_PROTOCOL";
 
-    /// <summary>Series of an instrument beyond the configured topics or groups. The library allocates all series in advance.</summary>
+    /// <summary>
+    /// The extra series allowed per instrument beyond the configured topic or group limit. OpenTelemetry preallocates all series.
+    /// </summary>
     private const long SpareSeries = 2_000;
 
     /// <summary>The timeout of the final export. A receiver that hangs must not delay the end of the process.</summary>
@@ -40,9 +41,10 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     private readonly Task _running;
 
     /// <summary>
-    /// Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint or an environment variable is wrong.
+    /// Starts exporting metrics periodically. Throws <see cref="BrokerConfigurationException"/> if the endpoint or an environment variable
+    /// is wrong.
     /// </summary>
-    /// <param name="meters">Only the instruments of its meters are sent.</param>
+    /// <param name="meters">The factory whose meters are exported.</param>
     /// <param name="refresh">Updates the gauges that report a snapshot. It is called before each export.</param>
     public OtlpExporter(IMeterFactory meters, Func<Task> refresh, NodeConfig config, ILogger logger)
     {
@@ -67,7 +69,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         _running = RunAsync(refresh);
     }
 
-    /// <summary>Checks the settings: it throws what the constructor would throw, and sends nothing.</summary>
+    /// <summary>Validates the OTLP settings without exporting anything. Throws the same exceptions as the constructor.</summary>
     public static void Check(NodeConfig config) => CreateExporter(OptionsOf(config)).Dispose();
 
     private static OtlpExporterOptions OptionsOf(NodeConfig config)

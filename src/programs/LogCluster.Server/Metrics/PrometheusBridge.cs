@@ -3,9 +3,9 @@ using Prometheus;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Serves the instruments of a node through prometheus-net, with Prometheus' names: snake case with the unit last, and <c>_total</c> for
-/// counters. The values reach its registry only at a scrape, so a request pays nothing for it (decision 0014). Thread-safe: scrapes run one
-/// after the other.
+/// Exposes a node's metrics through prometheus-net, with Prometheus naming: snake case, unit suffix, and <c>_total</c> for counters. Values
+/// are copied to the registry only during a scrape, so client requests incur no extra cost (decision 0014). Thread-safe: scrapes are
+/// serialized.
 /// </summary>
 internal sealed class PrometheusBridge : IDisposable
 {
@@ -73,7 +73,7 @@ internal sealed class PrometheusBridge : IDisposable
         private readonly Dictionary<MetricLabels, BridgedSeries> _series = new(MetricLabels.Comparer);
         private long _scrape;
 
-        /// <summary>Copies the present values, and removes the series that have ended.</summary>
+        /// <summary>Copies the current values to the Prometheus registry, and removes series that no longer exist.</summary>
         public void Update()
         {
             _scrape++;
@@ -116,8 +116,8 @@ internal sealed class PrometheusBridge : IDisposable
         }
 
         /// <summary>
-        /// Copies new histogram measurements to the registry. prometheus-net accepts only measurements, so the new ones of a bucket arrive
-        /// as their mean. That gives the same counts and the same sum.
+        /// Copies new histogram measurements to the registry. Because prometheus-net accepts only observations, each bucket's new
+        /// measurements are recorded at their mean, which preserves counts and sums.
         /// </summary>
         private void CopyBuckets(MetricBucket[] buckets, MetricBucket[] copied, Histogram.Child histogram)
         {

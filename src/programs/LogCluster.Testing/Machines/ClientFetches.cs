@@ -6,14 +6,14 @@ using LogCluster.Protocol;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// Notes which partitions one connection of a client fetches. Only a fetch shows that a consumer has chosen where to start, and no API
-/// reports it. It lives as long as its connection. Thread-safe.
+/// Tracks the partitions that a client connection fetches, for the connection's lifetime. Only a fetch proves that a consumer has chosen
+/// its start offset, which no API reports. Thread-safe.
 /// </summary>
 internal sealed class ClientFetches
 {
     private readonly Lock _sync = new();
 
-    /// <summary>The partitions of the latest fetch. Its version decides whether a topic has its name or its id.</summary>
+    /// <summary>The partitions of the latest fetch. Topics are identified by name or id, depending on the request version.</summary>
     private readonly HashSet<(string Topic, Uuid TopicId, int Partition)> _partitions = [];
     private string _clientId = "";
     private long _timestamp;

@@ -33,7 +33,7 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
 
     public ReservedPort? ForContainers { get; } = ReserveForContainers(servesContainers);
 
-    /// <summary>Has an entry for each open connection of a Kafka client.</summary>
+    /// <summary>The fetch tracker of each open Kafka client connection.</summary>
     public ConcurrentDictionary<IFrameChannel, ClientFetches> Fetches { get; } = new();
 
     /// <summary>The connections to and from other nodes.</summary>
@@ -70,6 +70,6 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
         Disk.Erase();
     }
 
-    /// <summary>Reserves a port on all addresses of this computer, because each container engine arrives at another one.</summary>
+    /// <summary>Reserves a port on all IPv4 interfaces, because container engines reach the host through different addresses.</summary>
     private static ReservedPort? ReserveForContainers(bool isNeeded) => isNeeded ? new(Sockets, "0.0.0.0") : null;
 }

@@ -3,10 +3,12 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Testing.Machines;
 
-/// <summary>A file system in memory. A write is durable at once, as it is when only the process dies. Thread-safe.</summary>
+/// <summary>
+/// An in-memory file system. Writes are immediately durable, which models a process crash but not a power loss. Thread-safe.
+/// </summary>
 internal sealed class MemoryDisk(TimeProvider time) : IDisk
 {
-    /// <summary>The size that it reports. Only the memory of the process limits it.</summary>
+    /// <summary>The reported disk capacity. The actual limit is the memory of the process.</summary>
     private const long CapacityBytes = 1L << 40;
 
     private readonly Folder _root = new();

@@ -4,7 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// A file of a <see cref="MemoryDisk"/>, and all its handles. It grows in pages, so a large one is never copied. Thread-safe.
+/// A <see cref="MemoryDisk"/> file, which also serves as every open handle to itself. It grows in pages, so a large one is never copied.
+/// Thread-safe.
 /// </summary>
 internal sealed class MemoryFile(TimeProvider time) : IDiskFile
 {

@@ -28,7 +28,7 @@ internal sealed class NodeClock(WallClock wall, NodeScheduler scheduler, OwnedHa
     }
 }
 
-/// <summary>The real time of day plus all steps that the test has made. Thread-safe.</summary>
+/// <summary>A wall clock that adds the test's clock advances to the real time. Thread-safe.</summary>
 internal sealed class WallClock : TimeProvider
 {
     private long _aheadTicks;

@@ -1,7 +1,7 @@
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// Runs the code of one life of a node on the thread pool. The deterministic zone never leaves its synchronization context, so holding the
+/// Schedules the callbacks of one run of a node on the thread pool. Node code never leaves this synchronization context, so deferring
 /// callbacks pauses the node, and dropping them kills it. Thread-safe.
 /// </summary>
 /// <param name="onCrash">Gets an exception that would have ended a real process.</param>
@@ -10,7 +10,7 @@ internal sealed class NodeScheduler(Action<Exception> onCrash) : Synchronization
     private readonly Lock _sync = new();
     private readonly List<(SendOrPostCallback Callback, object? State)> _held = [];
 
-    /// <summary>The pause of the node. Null while the node runs. Completes when its last callback has returned.</summary>
+    /// <summary>Completes when a paused node's last running callback returns; null while the node is not paused.</summary>
     private TaskCompletionSource? _pause;
     private int _runningCount;
     private bool _hasEnded;

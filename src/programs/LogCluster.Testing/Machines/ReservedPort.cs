@@ -4,8 +4,8 @@ using LogCluster.Networking;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// A free port, held from before the first start of a node until the end of its cluster. So no other test can take it while the
-/// node is down. Connections that arrive then are closed at once. Thread-safe.
+/// Reserves a port for the lifetime of a test cluster, so that no other test can bind it while the node is down. Connections that arrive
+/// while the node is down are closed immediately. Thread-safe.
 /// </summary>
 internal sealed class ReservedPort : IDisposable
 {
@@ -23,7 +23,7 @@ internal sealed class ReservedPort : IDisposable
     public bool IsListening => _listener is { IsOpen: true };
 
     /// <summary>Returns a listener that receives this port's connections.</summary>
-    /// <param name="adopt">Makes a new connection the property of the node, before the node accepts it.</param>
+    /// <param name="adopt">Transfers ownership of a new connection to the node before the node accepts it.</param>
     public IFrameListener Listen(Func<IFrameChannel, IFrameChannel> adopt) => _listener = new Listener(Address, adopt);
 
     private async Task AcceptAsync()

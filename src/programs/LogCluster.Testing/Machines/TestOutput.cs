@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>Writes the log of one node to the output of a test, a line for each event. Thread-safe.</summary>
-/// <param name="write">All nodes of a cluster share it, and lock it.</param>
+/// <param name="write">The output callback, which all nodes of a cluster share and use as a lock.</param>
 internal sealed class TestOutput(Machine machine, Action<string>? write) : ILoggerFactory, ILogger
 {
     public ILogger CreateLogger(string categoryName) => this;

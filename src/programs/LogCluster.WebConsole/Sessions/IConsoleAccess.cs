@@ -6,13 +6,13 @@ using LogCluster.Security;
 namespace LogCluster.WebConsole.Sessions;
 
 /// <summary>
-/// Says how a console reaches the cluster for a user that has logged in. The console has no permissions of its own. Thread-safe.
+/// Provides the console with cluster access on behalf of a logged-in user. The console has no permissions of its own. Thread-safe.
 /// </summary>
 public interface IConsoleAccess
 {
     LoginKind Kind { get; }
 
-    /// <summary>The provider through which users may log in; null for none.</summary>
+    /// <summary>The OpenID Connect provider for SSO; null if none is configured.</summary>
     OpenIdClient? OpenId => null;
 
     /// <summary>
@@ -26,30 +26,33 @@ public interface IConsoleAccess
     /// </summary>
     Task<(string User, ClusterAccess Access)> OpenAsync(OpenIdGrant grant, string host) => throw new NotSupportedException();
 
-    /// <summary>Reports that a login at the provider has failed.</summary>
+    /// <summary>Reports a failed OpenID Connect login.</summary>
     void OnRefusedLogin(PeerAddress peer, string reason) { }
 
-    /// <summary>Returns why the user may not use the console from there, or null. Called for a password login and each call.</summary>
+    /// <summary>
+    /// Returns why a user may not access the console from the caller's address; null if access is allowed. Called at password login and for
+    /// each request.
+    /// </summary>
     string? RefusalOf(Caller caller) => null;
 
     /// <summary>Reports an unexpected failure of a call.</summary>
     void OnFailure(Exception failure);
 }
 
-/// <summary>The secret that a console asks for.</summary>
+/// <summary>The authentication method of the console.</summary>
 public enum LoginKind
 {
     None,
     Password,
 
-    /// <summary>The part after the # in the address that <c>logctl console</c> prints.</summary>
+    /// <summary>A token, taken from the fragment of the URL that <c>logctl console</c> prints.</summary>
     Token,
 
     /// <summary>The console asks for no secret; users log in at the OpenID Connect provider.</summary>
     OpenId,
 }
 
-/// <summary>Ends a call with this HTTP status and one plain sentence.</summary>
+/// <summary>Thrown to reject a console request with an HTTP status and a one-sentence message.</summary>
 internal sealed class RefusedException(int status, string message) : Exception(message)
 {
     public int Status => status;

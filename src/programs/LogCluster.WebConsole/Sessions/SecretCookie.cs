@@ -1,10 +1,10 @@
 namespace LogCluster.WebConsole.Sessions;
 
 /// <summary>A cookie with a random secret, which scripts and other sites cannot use. Immutable.</summary>
-/// <param name="ageMax">Null keeps it until the browser closes.</param>
+/// <param name="ageMax">The cookie's lifetime; null to retain it until the browser closes.</param>
 internal sealed class SecretCookie(string name, TimeSpan? ageMax = null)
 {
-    /// <summary>Sets a new secret, and returns it.</summary>
+    /// <summary>Generates a secret, sets it as the response cookie, and returns it.</summary>
     public string Issue(HttpContext context)
     {
         // A version 4 UUID has 122 bits from the system's secure source, and needs no OpenSSL.

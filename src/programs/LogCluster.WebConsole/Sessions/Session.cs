@@ -4,13 +4,17 @@ using LogCluster.Security;
 
 namespace LogCluster.WebConsole.Sessions;
 
-/// <summary>One login: its connections to the cluster, and the results that all its tabs share. Thread-safe.</summary>
+/// <summary>
+/// A console user's session, with its cluster connections and the cached results that its browser tabs share. Thread-safe.
+/// </summary>
 internal sealed class Session(string user, ClusterAccess access) : IDisposable
 {
     private const int CallsMax = 4;
     private const int ViewsMax = 256;
 
-    /// <summary>A view is cached for this many times its read time, within the next two limits.</summary>
+    /// <summary>
+    /// A view's cache lifetime as a multiple of its load time, clamped between <c>CacheTimeMin</c> and <c>CacheTimeMax</c>.
+    /// </summary>
     private const int CacheTimeFactor = 5;
     private static readonly TimeSpan CacheTimeMin = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan CacheTimeMax = TimeSpan.FromSeconds(15);
@@ -28,7 +32,7 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
 
     public string User => user;
 
-    /// <summary>The login at a provider, with which the session ends; null for other logins.</summary>
+    /// <summary>The OpenID Connect grant, whose expiry terminates the session; null for other login methods.</summary>
     public OpenIdGrant? Grant { get; init; }
 
     /// <summary>
@@ -40,10 +44,12 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
 
     public TimeSpan Idle => Age - _usedAt;
 
-    /// <summary>Gives a handler the session that the request was admitted with.</summary>
+    /// <summary>Binds a handler's session parameter to the request's authenticated session.</summary>
     public static ValueTask<Session?> BindAsync(HttpContext context) => new(context.Features.Get<Session>());
 
-    /// <summary>Lends a client to one call. Throws <see cref="RefusedException"/> if other calls keep all of them for long.</summary>
+    /// <summary>
+    /// Runs a call with a pooled admin client. Throws <see cref="RefusedException"/> if no client becomes available within the timeout.
+    /// </summary>
     public async Task<T> CallAsync<T>(Func<AdminClient, Task<T>> call)
     {
         var hasTurn = await _calls.WaitAsync(access.Timeout);
@@ -77,8 +83,8 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
         }
     }
 
-    /// <summary>Runs a change, after which every view is read again.</summary>
-    /// <param name="change">Returns the sentence for the user.</param>
+    /// <summary>Applies a change to the cluster, and invalidates all cached views.</summary>
+    /// <param name="change">Applies the change, and returns the message for the user.</param>
     public async Task<Outcome> ChangeAsync(Func<AdminClient, Task<string>> change)
     {
         try
@@ -92,8 +98,8 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
         }
     }
 
-    /// <summary>Reads a view, unless another tab has just done so.</summary>
-    /// <param name="read">Also gets the former result if there is a recent one, to calculate rates.</param>
+    /// <summary>Returns a view from the session's cache, or loads it if it is missing or stale.</summary>
+    /// <param name="read">Loads the view. It receives the previous result, if recent, for calculating rates.</param>
     public Task<View<T>> ViewAsync<T>(string key, Func<AdminClient, T?, Task<T>> read)
         where T : class
     {
@@ -145,7 +151,7 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
         }
     }
 
-    /// <summary>Closes old connections and forgets old views, so that a session without open tabs costs nothing.</summary>
+    /// <summary>Closes expired idle connections and evicts old cached views, to free the resources of inactive sessions.</summary>
     public void Sweep()
     {
         lock (_lock)
@@ -177,9 +183,9 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     }
 }
 
-/// <summary>The result of a read.</summary>
-/// <param name="Missing">Says what it lacks because nodes are down; null if it is complete.</param>
-/// <param name="AtMs">When the read began, since 1970.</param>
+/// <summary>The data of a console view, with its timestamp and completeness.</summary>
+/// <param name="Missing">Explains which data is missing because nodes are down; null if the view is complete.</param>
+/// <param name="AtMs">When the read began, in ms since the Unix epoch.</param>
 public sealed record View<T>(T Data, string? Missing, long AtMs);
 
 internal static class View

@@ -13,7 +13,9 @@ internal sealed class SessionTable : IDisposable
 {
     private const int SessionsPerUserMax = 16;
 
-    /// <summary>The limit for all searches, traces and counts together, which then take a small part of one core.</summary>
+    /// <summary>
+    /// The combined read throughput limit for searches, traces and counts, which restricts them to a fraction of one core.
+    /// </summary>
     private const int ReadBytesPerSecond = 100 << 20;
     private static readonly TimeSpan IdleMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan AgeMax = TimeSpan.FromHours(12);
@@ -70,7 +72,7 @@ internal sealed class SessionTable : IDisposable
         Add(context, await OpenAsync(HttpCaller.Of(context), password));
     }
 
-    /// <summary>Sets the cookie of a new session for a login at the provider.</summary>
+    /// <summary>Creates a session after an OpenID Connect login, and sets its cookie.</summary>
     public async Task LogInAsync(HttpContext context, OpenIdGrant grant)
     {
         var (user, access) = await Access.OpenAsync(grant, HttpCaller.PeerOf(context).Host);

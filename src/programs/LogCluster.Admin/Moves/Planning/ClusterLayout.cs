@@ -33,11 +33,11 @@ public sealed record PartitionReplicas(TopicPartition Id, IReadOnlyList<int> Rep
     /// <summary>The bytes that a new replica fetches if it skips tiered segments; null if it fetches everything.</summary>
     public long? UncopiedBytes { get; init; }
 
-    /// <summary>False while no replica can serve the records that a new one would copy.</summary>
+    /// <summary>Whether the partition has a leader from which a new replica can copy records.</summary>
     public bool HasLeader { get; init; } = true;
 }
 
-/// <summary>New replicas for a partition. If they are the old ones in another order, only the preferred leader changes.</summary>
+/// <summary>A planned reassignment of a partition. If it only reorders the replicas, only the preferred leader changes.</summary>
 public sealed record ReplicaMove(PartitionReplicas Partition, IReadOnlyList<int> Target)
 {
     public IEnumerable<int> Adding => Target.Except(Partition.Replicas);
@@ -48,7 +48,7 @@ public sealed record ReplicaMove(PartitionReplicas Partition, IReadOnlyList<int>
     public long Bytes => Adding.Count() * (Partition.UncopiedBytes ?? Partition.Bytes);
 }
 
-/// <summary>The load of a broker. It leads the partitions of which it is the preferred leader.</summary>
+/// <summary>A broker's replica count, preferred leader count and total bytes.</summary>
 public sealed record BrokerTotals(BrokerPlace Broker, int ReplicaCount, int LeaderCount, long Bytes)
 {
     public BrokerTotals With(PartitionReplicas partition, bool leads) =>

@@ -9,7 +9,7 @@ internal sealed class LeaderBalance
     private readonly Placement _placement;
     private readonly SortedDictionary<int, int> _led = [];
 
-    /// <summary>The partitions that the first broker leads and of which the second has a replica.</summary>
+    /// <summary>The partitions indexed by pair of leader and follower broker.</summary>
     private readonly SortedDictionary<(int Leader, int Other), HashSet<int>> _shared = [];
 
     /// <summary>Prepares leader balancing for a placement.</summary>
@@ -41,7 +41,10 @@ internal sealed class LeaderBalance
         }
     }
 
-    /// <summary>The shortest chain from a broker to one that leads at least two partitions less; null when there is none.</summary>
+    /// <summary>
+    /// Finds the shortest chain of leadership transfers from a broker to another that leads at least two fewer partitions; null if none
+    /// exists.
+    /// </summary>
     private List<int>? FindChain() =>
         _led.OrderByDescending(broker => broker.Value).Select(broker => FindChain(broker.Key)).FirstOrDefault(chain => chain is not null);
 
@@ -88,7 +91,10 @@ internal sealed class LeaderBalance
         _led[to]++;
     }
 
-    /// <summary>The sets that a partition belongs to. A broker that may not get replicas may not get leaderships either.</summary>
+    /// <summary>
+    /// Returns the <c>_shared</c> entries for a partition's leader and each follower. Skips brokers that may not receive replicas, because
+    /// they may not become leaders either.
+    /// </summary>
     private IEnumerable<((int Leader, int Other) Key, HashSet<int> Shared)> SharedOf(int partition)
     {
         var replicas = _placement.ReplicasOf(partition);

@@ -1,21 +1,21 @@
 namespace LogCluster.Admin.Moves.Planning;
 
 /// <summary>
-/// Plans moves of replicas: from brokers that leave the cluster, or until all brokers have the same load. No plan puts two replicas of a
-/// partition on one broker, or more of them into one rack than necessary. Pure functions.
+/// Plans replica reassignments that drain brokers or balance their load. No plan puts two replicas of a partition on one broker, or more of
+/// them into one rack than necessary. Pure functions.
 /// </summary>
 public static class MovePlanner
 {
     /// <summary>The most partitions to choose a move from, so that a plan for many partitions takes only seconds.</summary>
     private const int CandidatesMax = 2_000;
 
-    /// <summary>A smaller difference between two disks is not worth the copying.</summary>
+    /// <summary>The minimum difference in bytes between two disks that justifies moving replicas.</summary>
     private const long UnevenBytesMin = 1_000_000_000;
 
-    /// <summary>The smallest difference worth a move, as a part of a broker's average bytes.</summary>
+    /// <summary>The minimum difference that justifies moving replicas, as a fraction of the average bytes per broker.</summary>
     private const double UnevenShareMin = 0.2;
 
-    /// <summary>Why these brokers cannot leave without a loss, in one sentence; null if they can.</summary>
+    /// <summary>Returns a sentence that explains why the brokers cannot be drained safely; null if they can.</summary>
     public static string? FaultOfDrain(ClusterLayout layout, IReadOnlySet<int> leaving)
     {
         var concerned = layout.Partitions.Where(partition => partition.Replicas.Any(leaving.Contains)).ToList();
@@ -115,7 +115,7 @@ public static class MovePlanner
     }
 
     /// <summary>
-    /// Exchanges two replicas between the fullest and the emptiest disk if that takes away at least a tenth of their difference.
+    /// Swaps two replicas between the fullest and emptiest brokers, if this reduces their size difference by at least 10%.
     /// </summary>
     private static bool TryExchange(Placement placement)
     {
@@ -144,7 +144,7 @@ public static class MovePlanner
         return best.Count > 0;
     }
 
-    /// <summary>The replicas that may move to the other broker, the smallest first.</summary>
+    /// <summary>Lists the replicas that may move to the other broker, the smallest first.</summary>
     private static List<(long Bytes, int Partition)> Exchangeable(Placement placement, BrokerLoad from, BrokerLoad to) =>
         [
             .. from

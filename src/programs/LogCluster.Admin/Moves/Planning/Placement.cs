@@ -1,7 +1,7 @@
 namespace LogCluster.Admin.Moves.Planning;
 
 /// <summary>
-/// The replicas of all partitions while a planner changes them, with the load of each broker. Partitions go by their place in the layout.
+/// The mutable replica assignment and broker loads used during planning. Partitions are identified by their index in the layout.
 /// </summary>
 internal sealed class Placement
 {
@@ -35,7 +35,7 @@ internal sealed class Placement
 
     public IReadOnlyList<int> ReplicasOf(int partition) => _replicas[partition];
 
-    /// <summary>How many replicas the partition has in this rack, without that of one broker.</summary>
+    /// <summary>Counts a partition's replicas in a rack, excluding the broker <c>without</c>.</summary>
     public int CountInRack(int partition, string rack, int without) =>
         _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);
 

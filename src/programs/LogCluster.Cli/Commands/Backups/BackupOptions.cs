@@ -5,7 +5,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary>The options that the commands for backups and restores share, read in the form that a request has.</summary>
+/// <summary>Declares the options shared by the backup and restore commands, and converts their values to request fields.</summary>
 internal sealed class BackupOptions
 {
     public const string AddressHelp = "s3://BUCKET/PREFIX, optionally with ?endpoint=URL; or a directory that all brokers share";
@@ -53,7 +53,7 @@ internal sealed class BackupOptions
         : PositionText.TryParse(text) is OffsetPosition.Since { TimestampMs: >= 0 and var timeMs } ? timeMs
         : throw new WrongCommandLineException($"--at {text}: use a time such as 2026-01-31T12:00:00Z, or a duration such as 2h.");
 
-    /// <summary>Prints a sentence for people, after the output so far.</summary>
+    /// <summary>Flushes stdout, then prints a capitalized message on stderr.</summary>
     public static void Say(CommandContext context, string sentence)
     {
         context.Output.Flush();

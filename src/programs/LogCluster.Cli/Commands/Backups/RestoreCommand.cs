@@ -7,9 +7,7 @@ using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary>
-/// <c>logctl restore</c>: shows what would come back from a backup, and with <c>--execute</c> has the cluster restore it.
-/// </summary>
+/// <summary><c>logctl restore</c>: previews a restore from a backup, and runs it with <c>--execute</c>.</summary>
 internal static class RestoreCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

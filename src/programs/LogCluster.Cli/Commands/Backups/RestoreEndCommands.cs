@@ -6,7 +6,9 @@ using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary>The two ends of a restore: <c>logctl restore resume</c> and <c>logctl restore cancel</c>.</summary>
+/// <summary>
+/// <c>logctl restore resume</c> and <c>logctl restore cancel</c>: resume retention on restored topics, or cancel a restore.
+/// </summary>
 internal static class RestoreEndCommands
 {
     private static readonly string[] ExpiryKeys = ["cleanup.policy", "retention.ms", "retention.bytes"];

@@ -10,13 +10,11 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>The cluster of a command, and how to get in.</summary>
-/// <param name="ClientFile">
-/// Properties as Kafka's tools take them with <c>--command-config</c>; null for neither TLS nor authentication.
-/// </param>
+/// <summary>The bootstrap addresses and credentials of the cluster that a command connects to.</summary>
+/// <param name="ClientFile">The path of a Kafka <c>--command-config</c> properties file; null if there is none.</param>
 internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, string? ClientFile = null)
 {
-    /// <summary>Another schema registry than the cluster's own; null or empty for none.</summary>
+    /// <summary>The URL of an external schema registry; null or empty to use the cluster's registry.</summary>
     public string? RegistryUrl { get; private init; }
 
     private SaslLogin? Login { get; init; }
@@ -43,7 +41,7 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     public ClientSecurity ReadSecurity() =>
         ClientFile is null ? new(Tls: null, Login) : Read(settings => ClientSecurity.Of(settings, TimeProvider.System, Login));
 
-    /// <summary>A client for HTTPS to one node, with the same certificates and password. The caller disposes it.</summary>
+    /// <summary>Creates an HTTPS client for one node, using this target's certificates and password. The caller disposes it.</summary>
     public HttpClient OpenHttps(string host)
     {
         var tls = Read(settings => new TlsContext(settings, TimeProvider.System));

@@ -24,7 +24,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     /// <summary>True when the user set --output.</summary>
     public bool HasFormat => parsed.GetResult(common.Output) is { Implicit: false };
 
-    /// <summary>Stdout with a buffer, unless another command collects the output.</summary>
+    /// <summary>The command's output: buffered stdout, or the writer of a parent command that captures it.</summary>
     public TextWriter Output { get; } =
         ReferenceEquals(parsed.InvocationConfiguration.Output, Console.Out)
             ? new StreamWriter(Console.OpenStandardOutput(), bufferSize: 1 << 16) { AutoFlush = false }
@@ -49,7 +49,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public QueueNames Queues => field ??= new(Admin);
 
-    /// <summary>A client on the real network and clock. The caller disposes it.</summary>
+    /// <summary>Creates an admin client that uses the real network and clock. The caller disposes it.</summary>
     public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null) =>
         new(AccessTo(target, timeout), onWait);
 
@@ -63,13 +63,13 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         };
     }
 
-    /// <summary>Keeps the gaps of the command's result for <see cref="ReportGaps"/>.</summary>
+    /// <summary>Stores the reasons why the command's result is incomplete, for <see cref="ReportGaps"/> to print.</summary>
     public void ShowAfterOutput(ClusterGaps gaps) => _gaps = gaps;
 
-    /// <summary>Stderr, unless another command collects it.</summary>
+    /// <summary>The command's error output: stderr, or the writer of a parent command that captures it.</summary>
     private TextWriter Error => parsed.InvocationConfiguration.Error;
 
-    /// <summary>Runs another command on the same cluster, and collects its output. Returns its exit code. From any thread.</summary>
+    /// <summary>Runs another command on the same cluster, captures its output, and returns its exit code. Thread-safe.</summary>
     public Task<int> RunAsync(TextWriter output, TextWriter errors, params string[] words)
     {
         ParseResult command;
@@ -102,10 +102,12 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public bool IsGiven(Option option) => parsed.GetResult(option) is { Implicit: false };
 
-    /// <summary>Says in one sentence what the output does not have because part of the cluster is down. False if it is complete.</summary>
+    /// <summary>
+    /// Prints a warning if the output is incomplete because part of the cluster is down. Returns whether it printed a warning.
+    /// </summary>
     public bool ReportGaps() => Report("This is incomplete: ");
 
-    /// <summary>Says after a complete change that part of the cluster is down.</summary>
+    /// <summary>Prints a note after a successful change if part of the cluster is down.</summary>
     public void NoteGaps() => Report("Note: ");
 
     private bool Report(string introduction)
@@ -122,7 +124,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         return true;
     }
 
-    /// <summary>The topic that the user may have meant, or how to create this one.</summary>
+    /// <summary>Returns a hint for an unknown topic: a queue or topic that the user may have meant, or how to create the topic.</summary>
     public async Task<string> SuggestTopicAsync(string topic)
     {
         if (await new ManagementClient(Cluster).FindStorageAsync(topic) is { } queue)
@@ -150,7 +152,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             Errors.WriteLine(SafeText.Escape(WarningText.Of(warning)));
     }
 
-    /// <summary>In a dry run, says that the command would make this change, and returns true.</summary>
+    /// <summary>Returns whether this is a dry run, and if so prints the change that the command would make.</summary>
     public bool OnlyPreviews(string change)
     {
         if (IsDryRun)
@@ -160,7 +162,9 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);
 
-    /// <summary>The rows of a list. If it is empty, a person gets the sentence <paramref name="none"/> on stderr.</summary>
+    /// <summary>
+    /// Creates a row writer for a list. If the list is empty, human-readable output prints <paramref name="none"/> on stderr.
+    /// </summary>
     public RowWriter List(string none, params string[] columns)
     {
         var rows = Rows(columns);
@@ -182,13 +186,15 @@ internal sealed class LogctlCommand(string name, string description, params stri
 
     public IReadOnlyList<string> Examples { get; } = examples;
 
-    /// <summary>A hint at the command that people often mean when they mistype this one; null for none.</summary>
+    /// <summary>A hint shown after a usage error, suggesting the command that the user probably meant; null for no hint.</summary>
     public string? Hint { get; set; }
 
     /// <summary>An earlier name that still works, but does not appear in help or completions; null for none.</summary>
     public string? FormerName { get; set; }
 
-    /// <summary>Runs <paramref name="action"/>, whose result is the exit code. It is 1 if the output is incomplete.</summary>
+    /// <summary>
+    /// Sets the command's handler to <paramref name="action"/>, which returns the exit code. Incomplete output changes exit code 0 to 1.
+    /// </summary>
     public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
         {
             var exitCode = await action(context);
@@ -196,13 +202,15 @@ internal sealed class LogctlCommand(string name, string description, params stri
             return hasGaps && exitCode == ExitCode.Done ? ExitCode.Failed : exitCode;
         });
 
-    /// <summary>Runs <paramref name="action"/>. The exit code is 0 unless it fails or its output is incomplete.</summary>
+    /// <summary>
+    /// Sets the command's handler to <paramref name="action"/>. The exit code is 0 unless it fails or its output is incomplete.
+    /// </summary>
     public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task> action) => WithAction(common, Completing(action));
 
     /// <summary>
-    /// Runs an <paramref name="action"/> that changes the cluster, whose result is the exit code. A change is complete or fails, so a
-    /// broker that does not respond is only worth a note: after exit code 1 a script would make the change again. The action
-    /// changes nothing with <c>--dry-run</c>, nor without <c>--execute</c> if the command has that option.
+    /// Sets a handler, <paramref name="action"/>, that changes the cluster and returns the exit code. An unresponsive broker causes only a
+    /// note, because exit code 1 would make scripts repeat a completed change. The handler must change nothing with <c>--dry-run</c>, or
+    /// without <c>--execute</c> if the command has that option.
     /// </summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task<int>> action)
     {
@@ -222,7 +230,7 @@ internal sealed class LogctlCommand(string name, string description, params stri
         });
     }
 
-    /// <summary>Runs an <paramref name="action"/> that changes the cluster. The exit code is 0 unless it fails.</summary>
+    /// <summary>Sets a handler, <paramref name="action"/>, that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
 
     /// <summary>

@@ -37,7 +37,9 @@ internal sealed class ConfigChangeOptions
         return changes;
     }
 
-    /// <summary>Makes the changes. With <c>--dry-run</c> it only has them checked, and shows their values and warnings.</summary>
+    /// <summary>
+    /// Applies the configuration changes. With <c>--dry-run</c>, only validates them and prints their values and warnings.
+    /// </summary>
     public static async Task ApplyAsync(CommandContext context, ResourceName resource, IReadOnlyList<ConfigChange> changes)
     {
         var change = new SettingsChange(context.Admin, resource);
@@ -71,7 +73,7 @@ internal sealed class ConfigChangeOptions
     }
 }
 
-/// <summary>The argument that names the owner of a configuration.</summary>
+/// <summary>The command argument that identifies a configurable resource, such as <c>topic/NAME</c>.</summary>
 internal static class ResourceArgument
 {
     public static Argument<string> Create() =>

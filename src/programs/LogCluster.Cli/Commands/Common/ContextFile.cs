@@ -26,7 +26,7 @@ internal sealed class ContextFile(string path)
 
     public string? Current { get; set; }
 
-    /// <summary>The usual file of contexts, in XDG_CONFIG_HOME or else in ~/.config.</summary>
+    /// <summary>The default context file path, under XDG_CONFIG_HOME or else ~/.config.</summary>
     public static string DefaultPath
     {
         get
@@ -38,10 +38,10 @@ internal sealed class ContextFile(string path)
         }
     }
 
-    /// <summary>The value of --context or LOGCLUSTER_CONTEXT is a file or the name of a context. Names have no slash.</summary>
+    /// <summary>Returns whether a --context or LOGCLUSTER_CONTEXT value is a file path. Context names contain no slash.</summary>
     public static bool IsFile(string value) => value.Contains('/', StringComparison.Ordinal) || File.Exists(value);
 
-    /// <summary>Reads a file of contexts. A missing file has none.</summary>
+    /// <summary>Reads a context file. A missing file is treated as empty.</summary>
     public static ContextFile Read(string path)
     {
         var file = new ContextFile(path);

@@ -4,7 +4,7 @@ using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Reaches a schema registry by its URL, which may have a user and a password.</summary>
+/// <summary>Sends HTTP requests to a schema registry URL, which may include a user name and password.</summary>
 internal static class HttpRegistry
 {
     public const string Variable = "LOGCLUSTER_SCHEMA_REGISTRY";

@@ -5,7 +5,7 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Cli.Commands.Common;
 
 /// <summary>
-/// Authentication with a user name and a password, without a client properties file. It overrides the credentials of one.
+/// The options for authenticating with a user name and password. They override any credentials in a client properties file.
 /// </summary>
 internal sealed class LoginOptions
 {
@@ -43,7 +43,7 @@ internal sealed class LoginOptions
     }
 
     /// <summary>Returns the credentials; null if no user is named.</summary>
-    /// <param name="mayPrompt">False during shell completion.</param>
+    /// <param name="mayPrompt">Whether to allow a password prompt; false during shell completion.</param>
     public SaslLogin? Read(ParseResult parsed, bool mayPrompt)
     {
         if (_login is not null)

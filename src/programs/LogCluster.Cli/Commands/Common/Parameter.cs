@@ -2,17 +2,19 @@ using System.CommandLine;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Declares the usual kinds of options and arguments. A help name stands for the value, as in <c>--to WHERE</c>.</summary>
+/// <summary>
+/// Creates common kinds of options and arguments. A help name is the value's placeholder, such as WHERE in <c>--to WHERE</c>.
+/// </summary>
 internal static class Parameter
 {
     public static Option<T> WithValue<T>(string name, string helpName, string description, params string[] aliases) =>
         new(name, aliases) { Description = description, HelpName = helpName };
 
-    /// <summary>An option that may be typed several times. Its value is empty, and not null, if it is missing.</summary>
+    /// <summary>Creates a repeatable option, whose value defaults to an empty array.</summary>
     public static Option<string[]> Repeatable(string name, string helpName, string description, params string[] aliases) =>
         WithValue<string[]>(name, helpName, description, aliases).ByDefault([]);
 
-    /// <summary>An argument of any number of words, or none.</summary>
+    /// <summary>Creates a positional argument that accepts zero or more values.</summary>
     public static Argument<string[]> Words(string name, string description) =>
         new(name)
         {

@@ -1,6 +1,6 @@
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Files that only their owner may read.</summary>
+/// <summary>Writes files that only their owner may read.</summary>
 internal static class PrivateFile
 {
     public const UnixFileMode Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite;

@@ -23,7 +23,8 @@ internal sealed class QueueNames(AdminClient admin)
     }
 
     /// <summary>
-    /// Resolves a group name for a command that creates missing groups. With topics other than the queue's, the name means a new group.
+    /// Resolves a queue name to its group, for commands that create missing groups. If any given topic is not the queue's, the name is
+    /// returned unchanged.
     /// </summary>
     public async Task<string> GroupForAsync(string name, IEnumerable<string> topics) =>
         await FindAsync(name) is { } queue && topics.All(topic => topic == queue.Topic) ? queue.Group : name;
@@ -64,11 +65,13 @@ internal sealed class QueueNames(AdminClient admin)
         return [.. topics];
     }
 
-    /// <summary>The reverse lookup: the name of the queue that has this topic, or else that of the topic.</summary>
+    /// <summary>Returns the name of the queue stored in a topic, or the topic name if no single queue matches.</summary>
     public async Task<string> NameOfTopicAsync(string topic) =>
         (await AllAsync()).FindAll(queue => queue.Topic == topic) is [var only] ? only.Name : topic;
 
-    /// <summary>Says on stderr which of these groups belong to queues, because their consumers do not count as members.</summary>
+    /// <summary>
+    /// Prints a note on stderr for each group that belongs to an AMQP queue, because AMQP consumers are not listed as members.
+    /// </summary>
     public async Task NoteGroupsAsync(IEnumerable<GroupDescription> groups)
     {
         foreach (var group in groups.Where(group => group.IsQueue))
@@ -85,7 +88,7 @@ internal sealed class QueueNames(AdminClient admin)
         }
     }
 
-    /// <summary>Puts the topics of queues into a <see cref="TopicSelection"/>.</summary>
+    /// <summary>Replaces the queue names in a <see cref="TopicSelection"/> with the names of their topics.</summary>
     public async Task<IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)>> SelectAsync(
         IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> typed
     )

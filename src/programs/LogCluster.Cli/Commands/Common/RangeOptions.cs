@@ -24,7 +24,7 @@ internal sealed class RangeOptions
         );
 }
 
-/// <summary><c>--count N</c>, with a default.</summary>
+/// <summary>Creates the <c>--count N</c> option, which limits how many items a command processes.</summary>
 internal static class CountOption
 {
     public static Option<int> Create(string description, int byDefault)

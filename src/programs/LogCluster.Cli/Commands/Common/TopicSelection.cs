@@ -7,15 +7,17 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Common;
 
 /// <summary>
-/// <c>--topic NAME[:0,1,...]</c>, repeatable: selects topics or some of their partitions. <c>orders-0</c>, as logs and health print it, is
-/// a partition, too, unless a topic has that name.
+/// <c>--topic NAME[:0,1,...]</c>, repeatable: selects topics or some of their partitions. It also accepts the partition notation of logs
+/// and health reports, <c>orders-0</c>, unless a topic has that name.
 /// </summary>
 internal static class TopicSelection
 {
     public static Option<string[]> Option() =>
         Parameter.Repeatable("--topic", "NAME[:N,...]", "A topic, or partitions of it (orders:0,1); repeatable.", "-t");
 
-    /// <summary>Names with their partitions; null stands for all of them. Topic names never contain a colon.</summary>
+    /// <summary>
+    /// Parses NAME[:0,1,...] values into topics and partition lists. A null list selects all partitions. Topic names never contain a colon.
+    /// </summary>
     public static IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> Parse(IEnumerable<string> texts) =>
         [.. texts.Select(Parse)];
 
@@ -82,12 +84,12 @@ internal static class TopicSelection
             : null;
 }
 
-/// <summary><c>--if-exists</c>: lets a command pass over topics that do not exist.</summary>
+/// <summary><c>--if-exists</c>: makes a command skip topics that do not exist.</summary>
 internal static class IfExistsOption
 {
     public static Option<bool> Create() => new("--if-exists") { Description = "Skip topics that do not exist." };
 
-    /// <summary>The wanted topics. One that does not exist fails the command unless the option is given.</summary>
+    /// <summary>Returns the named topics. A missing topic is skipped with <c>--if-exists</c>, and otherwise fails the command.</summary>
     public static List<TopicInfo> Select(
         CommandContext context,
         Option<bool> ifExists,

@@ -3,7 +3,7 @@ using System.Globalization;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>The value of an option that says how long to wait. A number without a unit means seconds.</summary>
+/// <summary>Parses the duration values of timeout and wait options. A number without a unit means seconds.</summary>
 internal static class TypedDuration
 {
     public static TimeSpan? TryParse(string text) =>

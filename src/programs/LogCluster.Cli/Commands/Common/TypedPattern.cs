@@ -5,7 +5,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Regular expressions that match a name as a whole.</summary>
+/// <summary>Parses command-line regular expressions, which must match an entire name.</summary>
 internal static class TypedPattern
 {
     /// <summary>
@@ -29,9 +29,9 @@ internal static class TypedPattern
     }
 
     /// <summary>
-    /// Replaces each expression by the topics that it matches, as <c>--topic</c> does in kafka-topics. Internal topics only count if it
-    /// begins with their underscores, so that <c>.*</c> never deletes them. Fails the command if there is no such topic and
-    /// <paramref name="mayBeMissing"/> is false.
+    /// Expands each regular expression to the matching topics, like <c>--topic</c> in kafka-topics. Internal topics match only expressions
+    /// that begin with their underscores, so <c>.*</c> never deletes them. Fails if nothing matches, unless <paramref name="mayBeMissing"/>
+    /// is set.
     /// </summary>
     public static async Task<string[]> FindTopicsAsync(AdminClient admin, string[] typed, bool mayBeMissing = false)
     {

@@ -3,7 +3,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>A position in a log as the value of an option.</summary>
+/// <summary>Parses an option value that specifies a log position, such as an offset or a time.</summary>
 internal static class TypedPosition
 {
     public static OffsetPosition Parse(string option, string text) =>

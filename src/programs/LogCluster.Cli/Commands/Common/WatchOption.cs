@@ -63,7 +63,7 @@ internal static class WaitOption
     public static TimeSpan Parse(string text) =>
         TypedDuration.TryParse(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
 
-    /// <summary>Repeats a change while no broker responds, or while it fails in a way that <paramref name="passes"/> by itself.</summary>
+    /// <summary>Retries a change while no broker responds, or while <paramref name="passes"/> classifies its error as transient.</summary>
     public static async Task<T> RetryAsync<T>(RetryDelay delay, Func<Task<T>> change, Func<AdminException, bool> passes)
     {
         for (var isFirst = true; ; isFirst = false)
@@ -113,7 +113,10 @@ internal static class ExecuteOption
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 
-    /// <summary>Ends the output of a change. A dry run shows all warnings, a real run only those about its side effects.</summary>
+    /// <summary>
+    /// Prints the warnings of a change. A preview shows all warnings and a reminder to add <c>--execute</c>; an executed change shows only
+    /// side effects.
+    /// </summary>
     public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
     {
         context.Warn(

@@ -13,7 +13,7 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
-/// <summary><c>logctl console</c>: serves the web console on loopback, with the identity of this command.</summary>
+/// <summary><c>logctl console</c>: serves the web console on loopback, using this command's credentials for the cluster.</summary>
 internal static class ConsoleCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -63,7 +63,9 @@ internal static class ConsoleCommand
         });
     }
 
-    /// <summary>A login by a random token, because other users of this machine reach loopback, too.</summary>
+    /// <summary>
+    /// Authenticates console users with a random token, because other users of this machine can also connect to loopback.
+    /// </summary>
     private sealed class TokenLogin(ClusterAccess access) : IHttpLogin, IConsoleAccess
     {
         public string Token { get; } = $"{Guid.NewGuid():N}";

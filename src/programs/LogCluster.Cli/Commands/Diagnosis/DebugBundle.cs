@@ -6,8 +6,8 @@ using LogCluster.Cli.Commands.Common;
 namespace LogCluster.Cli.Commands.Diagnosis;
 
 /// <summary>
-/// The files of a bundle, and a list of what is missing. They stay in memory until all are there, so an interrupted command leaves no half
-/// archive. Thread-safe.
+/// Collects the files of a debug bundle, and lists the items that are missing. Files stay in memory until the end, so an interruption
+/// leaves no partial archive. Thread-safe.
 /// </summary>
 internal sealed class DebugBundle
 {
@@ -31,7 +31,7 @@ internal sealed class DebugBundle
             _missing.Add($"{what}: {why.Trim().ReplaceLineEndings(" ")}");
     }
 
-    /// <summary>Writes a .tar.gz, and returns the number of missing things.</summary>
+    /// <summary>Writes the bundle as a .tar.gz archive, and returns the number of items that could not be collected.</summary>
     public int Write(Stream target)
     {
         using var packed = new GZipStream(target, CompressionLevel.Optimal, leaveOpen: true);

@@ -12,7 +12,10 @@ namespace LogCluster.Cli.Commands.Diagnosis;
 /// </summary>
 internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
 {
-    /// <summary>The most parts that run at once, so that one which waits for a missing controller does not hold up the others.</summary>
+    /// <summary>
+    /// The maximum number of concurrent collection tasks. Concurrency prevents a task that waits for an unavailable controller from
+    /// delaying the others.
+    /// </summary>
     private const int AtOnceMax = 8;
 
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromSeconds(3);

@@ -17,7 +17,7 @@ internal static class DebugCommand
 }
 
 /// <summary>
-/// <c>logctl debug bundle</c>: one archive with all that the cluster says about itself, and a list of what it could not say.
+/// <c>logctl debug bundle</c>: writes an archive of cluster diagnostics, with a list of the items that could not be collected.
 /// </summary>
 internal static class DebugBundleCommand
 {
@@ -60,7 +60,7 @@ internal static class DebugBundleCommand
         return bundle.Write(target);
     }
 
-    /// <summary>Prints the bundle to stdout, for a container without a writable directory or a program that copies files.</summary>
+    /// <summary>Writes the bundle to stdout, for containers that have no writable directory or no tool for copying files out.</summary>
     private static async Task<int> PrintAsync(CommandContext context)
     {
         if (!Console.IsOutputRedirected)

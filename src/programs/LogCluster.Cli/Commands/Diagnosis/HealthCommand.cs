@@ -5,10 +5,12 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
-/// <summary><c>logctl health</c>: one row for each check, and exit code 1 if one of them found a problem.</summary>
+/// <summary>
+/// <c>logctl health</c>: runs the health checks and prints one row for each. Exits with code 1 if any check finds a problem.
+/// </summary>
 internal static class HealthCommand
 {
-    /// <summary>The longest wait that the page accepts.</summary>
+    /// <summary>The maximum wait, in seconds, that the <c>/health/safe-to-stop</c> endpoint accepts.</summary>
     private const int AnnouncedSecondsMax = 600;
 
     private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
@@ -98,7 +100,10 @@ internal static class HealthCommand
         }
     }
 
-    /// <summary>Announces a stop for a preStop hook: with an authorizer, the kubelet's own request announces nothing.</summary>
+    /// <summary>
+    /// Announces a shutdown to the local node from a preStop hook. With an authorizer, the kubelet's own HTTP request lacks permission to
+    /// do so.
+    /// </summary>
     private static async Task<int> AnnounceStopAsync(CommandContext context, int port, TimeSpan timeout)
     {
         var seconds = (int)Math.Min(timeout.TotalSeconds, AnnouncedSecondsMax);

@@ -9,9 +9,8 @@ using LogCluster.Networking.Tcp;
 namespace LogCluster.Cli.Commands.Diagnosis;
 
 /// <summary>
-/// Adds the pages that a node serves over HTTP to a bundle: the last lines of its log, and its metrics, also of memory and threads. A
-/// loopback address in the configuration of a node means its own machine, where this command may not run. So what responds there must say
-/// that it is this node.
+/// Downloads a node's recent log lines and metrics, including memory and thread metrics, into a debug bundle. It verifies the responding
+/// node's id, because a configured loopback address may reach a different node from this machine.
 /// </summary>
 internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, CancellationToken cancellation)
 {
@@ -31,7 +30,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
     ];
 
     /// <summary>Downloads one node's log and metrics pages into the bundle.</summary>
-    /// <param name="host">Reaches the machine of the node from here.</param>
+    /// <param name="host">The host name by which this client reaches the node.</param>
     public async Task AddAsync(NodeId node, string host, BrokerConnection connection)
     {
         var all = $"nodes/{node}/log.txt and metrics.txt, with memory and threads";

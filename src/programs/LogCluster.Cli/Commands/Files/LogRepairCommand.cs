@@ -9,8 +9,8 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Cli.Commands.Files;
 
 /// <summary>
-/// <c>logctl log repair</c>: repairs what <c>log verify</c> finds, for data that no other node has. It gives up damaged records, so it
-/// repairs only partitions that are named. Exit code 1 while faults are left.
+/// <c>logctl log repair</c>: repairs the faults that <c>log verify</c> finds, for data without another replica. It discards damaged
+/// records, so partitions must be named explicitly. Exits with code 1 if faults remain.
 /// </summary>
 internal static class LogRepairCommand
 {

@@ -6,7 +6,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Files;
 
 /// <summary>
-/// <c>logctl log verify --cluster</c>: shows for each partition what was compared, and the first difference. Exit code 1 if there is one.
+/// <c>logctl log verify --cluster</c>: compares each partition's replicas, and shows the compared range and first difference. Exits with
+/// code 1 if any replicas differ.
 /// </summary>
 internal static class ReplicaVerification
 {

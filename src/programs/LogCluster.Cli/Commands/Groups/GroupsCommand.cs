@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl groups</c>: lists, describes, diagnoses, holds and deletes groups.</summary>
+/// <summary><c>logctl groups</c>: lists, describes, diagnoses, pauses, resumes and deletes groups.</summary>
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -26,7 +26,7 @@ internal static class GroupsCommand
         };
 }
 
-/// <summary><c>logctl groups list</c>: the groups of all brokers.</summary>
+/// <summary><c>logctl groups list</c>: lists the groups of all brokers.</summary>
 internal static class GroupsListCommand
 {
     private static readonly string[] States =
@@ -104,8 +104,8 @@ internal static class GroupsListCommand
 }
 
 /// <summary>
-/// <c>logctl groups describe</c>: one row for each partition with its member and lag, or for each member. Members without partitions, and
-/// groups without both, have a row, too.
+/// <c>logctl groups describe</c>: shows each partition's member and lag, or one row per member. Unassigned members and empty groups also
+/// appear.
 /// </summary>
 internal static class GroupsDescribeCommand
 {
@@ -316,7 +316,10 @@ internal static class GroupsDeleteCommand
     }
 }
 
-/// <summary><c>logctl groups pause</c> and <c>resume</c>, with their former names <c>hold</c> and <c>release</c>.</summary>
+/// <summary>
+/// <c>logctl groups pause</c> and <c>resume</c>: suspend and resume a group's consumption. The former names <c>hold</c> and <c>release</c>
+/// also work.
+/// </summary>
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>

@@ -6,7 +6,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl groups diagnose</c>: a status for each group, worst first, and the partitions behind it.</summary>
+/// <summary><c>logctl groups diagnose</c>: shows each group's status, worst first, and the partitions that cause it.</summary>
 internal static class GroupsDiagnoseCommand
 {
     private const int EvidenceRowsMax = 10;

@@ -2,7 +2,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary>Shows how far a group is behind, in the colour of its urgency.</summary>
+/// <summary>Formats a group's lag as a table cell, coloured by severity.</summary>
 internal static class LagCell
 {
     /// <summary>

@@ -30,7 +30,7 @@ internal static class OffsetsCommand
         };
 }
 
-/// <summary><c>logctl offsets list</c>: one row for each committed offset.</summary>
+/// <summary><c>logctl offsets list</c>: prints one row for each committed offset.</summary>
 internal static class OffsetsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -68,7 +68,7 @@ internal static class OffsetsListCommand
     }
 }
 
-/// <summary><c>logctl offsets describe</c>: committed offsets with their metadata, and the member that owns each partition.</summary>
+/// <summary><c>logctl offsets describe</c>: shows committed offsets with their metadata, and the member that owns each partition.</summary>
 internal static class OffsetsDescribeCommand
 {
     public static LogctlCommand Create(CommonOptions common)

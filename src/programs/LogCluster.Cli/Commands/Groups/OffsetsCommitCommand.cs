@@ -109,7 +109,7 @@ internal static class OffsetAssignments
     }
 
     /// <summary>
-    /// Reads a file of <c>offsets export</c>: column names, then one line for each partition. Ignores a first column with the group.
+    /// Reads a CSV file written by <c>offsets export</c>: a header, then one line per partition. A leading group column is ignored.
     /// </summary>
     public static SortedDictionary<TopicPartition, long> ReadFile(string path)
     {

@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl offsets history</c>: one row for each move of an offset, oldest first.</summary>
+/// <summary><c>logctl offsets history</c>: lists a group's offset changes, oldest first.</summary>
 internal static class OffsetsHistoryCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -62,7 +62,7 @@ internal static class OffsetsHistoryCommand
     }
 }
 
-/// <summary><c>logctl offsets undo</c>: takes back the last reset or deletion.</summary>
+/// <summary><c>logctl offsets undo</c>: reverts a group's last offset reset or deletion.</summary>
 internal static class OffsetsUndoCommand
 {
     public static LogctlCommand Create(CommonOptions common)

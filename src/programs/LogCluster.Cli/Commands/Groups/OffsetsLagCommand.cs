@@ -5,7 +5,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl offsets lag</c>: the lag of groups in records and seconds.</summary>
+/// <summary><c>logctl offsets lag</c>: shows the lag of groups in records and seconds.</summary>
 internal static class OffsetsLagCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl offsets peek</c>: prints the next records of a group, without moving it.</summary>
+/// <summary><c>logctl offsets peek</c>: prints the records that a group will consume next, without changing its offsets.</summary>
 internal static class OffsetsPeekCommand
 {
     public static LogctlCommand Create(CommonOptions common)

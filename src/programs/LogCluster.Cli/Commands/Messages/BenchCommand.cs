@@ -7,7 +7,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary><c>logctl bench</c>: a rough measurement of a cluster. The load benchmark of the repository is more precise.</summary>
+/// <summary>
+/// <c>logctl bench</c>: estimates a cluster's produce and consume throughput. The repository's load benchmark is more precise.
+/// </summary>
 internal static class BenchCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

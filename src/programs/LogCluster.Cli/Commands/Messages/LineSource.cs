@@ -11,7 +11,7 @@ internal sealed class LineSource(Stream stream, Func<Task> idle)
     /// <summary>How long it waits for more input before it calls <c>idle</c>.</summary>
     private static readonly TimeSpan Linger = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>The longest line, because no broker accepts a longer record.</summary>
+    /// <summary>The maximum input line length in bytes. No broker accepts a larger record.</summary>
     private const int LineBytesMax = 256 << 20;
 
     private byte[] _buffer = new byte[64 << 10];

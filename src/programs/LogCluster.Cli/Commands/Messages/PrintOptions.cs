@@ -36,7 +36,7 @@ internal sealed class PrintOptions(RecordFormat byDefault)
         Array.ForEach<Option>([Keys, Strings, Base64, Hex, NoDecode, Format], command.Options.Add);
     }
 
-    /// <summary>Fails for an unknown format before anything is read.</summary>
+    /// <summary>Validates the output format options, so that the command fails before reading any records.</summary>
     public void CheckFormat(CommandContext context)
     {
         if (context.Get(Strings) && context.Get(Base64))

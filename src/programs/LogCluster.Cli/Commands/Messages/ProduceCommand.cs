@@ -156,7 +156,7 @@ internal static class ProduceCommand
             yield return line;
     }
 
-    /// <summary>Says in one line how many records arrived, and where.</summary>
+    /// <summary>Returns a one-line summary of how many records were produced, and to which partitions.</summary>
     private static string Receipt(string topic, IReadOnlyDictionary<int, ProducedRange> produced)
     {
         var records = produced.Values.Sum(range => range.Records);

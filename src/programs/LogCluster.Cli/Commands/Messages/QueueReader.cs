@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary><c>logctl consume --share-group</c>: prints records, and acknowledges them once they have left the buffer.</summary>
+/// <summary><c>logctl consume --share-group</c>: prints records, and acknowledges them after the output is flushed.</summary>
 internal static class QueueReader
 {
     private const int RecordsPerPoll = 500;

@@ -7,7 +7,7 @@ using LogCluster.Records;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary>Splits a line into key and value, and supplies the other parts of a record.</summary>
+/// <summary>Converts an input line to a record: splits it into key and value, and adds the configured headers and timestamp.</summary>
 internal sealed record RecordLayout(
     byte[]? KeySeparator,
     bool IsKeyOptional,
@@ -17,7 +17,7 @@ internal sealed record RecordLayout(
     long? FixedTimestampMs
 )
 {
-    /// <summary>How lines in JSON encode their bytes; null for lines of text.</summary>
+    /// <summary>The encoding of keys and values in JSON input; null for plain text input.</summary>
     private BytesInJson? Json { get; init; }
 
     private string? SeparatorText { get; init; }

@@ -9,7 +9,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary>Prints records one by one. Dispose ends the output. Belongs to one command.</summary>
+/// <summary>Prints one command's records in the selected format. Dispose it to finish and flush the output.</summary>
 internal sealed class RecordPrinter : IDisposable
 {
     private const int CellLengthMax = 32;
@@ -156,7 +156,7 @@ internal sealed class RecordPrinter : IDisposable
             _stream.WriteByte((byte)'\n');
     }
 
-    /// <summary>Shows the content of the binary header in which AMQP keeps the properties of a message, instead of its bytes.</summary>
+    /// <summary>Formats record headers for display, decoding the binary header that stores AMQP message properties.</summary>
     public static Shown ShowHeaders(IEnumerable<KeyValuePair<string, byte[]?>> headers)
     {
         var all = headers.ToList();

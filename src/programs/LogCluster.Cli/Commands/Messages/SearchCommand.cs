@@ -8,7 +8,7 @@ using LogCluster.SchemaFormats;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary><c>logctl search</c>: prints the records that meet all conditions, and says how much it has read.</summary>
+/// <summary><c>logctl search</c>: prints the records that match all conditions, and reports how many were scanned.</summary>
 internal sealed class SearchCommand
 {
     private readonly Argument<string> _topic = new("topic") { Description = "The topic to search." };

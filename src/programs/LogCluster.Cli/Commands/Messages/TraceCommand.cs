@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary><c>logctl trace</c>: one row for each step in the life of a record.</summary>
+/// <summary><c>logctl trace</c>: shows how a record was produced, routed and consumed, with one row per step.</summary>
 internal static class TraceCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Moves;
 
-/// <summary>The options of commands that plan moves of many partitions, and what these commands share.</summary>
+/// <summary>The options and plan output shared by commands that reassign many partitions.</summary>
 internal sealed class MoveOptions
 {
     public Option<bool> Execute { get; } = ExecuteOption.Create();
@@ -43,8 +43,8 @@ internal sealed class MoveOptions
         return new MoveSettings(context.Get(Execute), rate, context.Get(Wait) is { } wait ? WaitOption.Parse(wait) : null);
     }
 
-    /// <summary>Shows the effect of a plan.</summary>
-    /// <param name="movingCount">The partitions that are moving already. The layout has their new replicas.</param>
+    /// <summary>Prints a reassignment plan, per broker or per partition.</summary>
+    /// <param name="movingCount">The number of partitions already being reassigned. The layout contains their target replicas.</param>
     public void Show(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves, int movingCount)
     {
         if (context.Get(Partitions))
@@ -99,16 +99,16 @@ internal sealed class MoveOptions
     }
 }
 
-/// <summary>How to carry out a plan.</summary>
-/// <param name="BytesPerSecond">Null for no limit.</param>
-/// <param name="WaitTimeout">Null for any time.</param>
+/// <summary>The settings for executing a reassignment plan.</summary>
+/// <param name="BytesPerSecond">The replication throttle; null for no limit.</param>
+/// <param name="WaitTimeout">How long to wait for completion; null to wait indefinitely.</param>
 internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan? WaitTimeout)
 {
     /// <summary>
-    /// Carries out the plan. Then it plans again: topics may have appeared meanwhile. Ends when there is nothing to do, and removes the
-    /// throttle.
+    /// Plans and executes reassignments until none remain, then removes the throttle. Planning repeats because topics may be created
+    /// meanwhile.
     /// </summary>
-    /// <param name="isResumed">The moves of an earlier run that the command also waits for.</param>
+    /// <param name="isResumed">Selects the reassignments of an earlier run to wait for as well.</param>
     public async Task ExecuteAsync(
         CommandContext context,
         Func<ClusterLayout, IReadOnlyList<ReplicaMove>> plan,

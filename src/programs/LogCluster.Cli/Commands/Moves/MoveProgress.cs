@@ -3,7 +3,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Moves;
 
-/// <summary>Shows how many partitions have moved: on a terminal all the time, and in the log of a job now and then.</summary>
+/// <summary>Shows reassignment progress: continuously on a terminal, and as periodic lines when output is redirected.</summary>
 internal sealed class MoveProgress : IDisposable
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(10);

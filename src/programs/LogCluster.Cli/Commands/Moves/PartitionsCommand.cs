@@ -35,7 +35,7 @@ internal static class PartitionsCommand
 }
 
 /// <summary>
-/// <c>logctl partitions elect-leader</c>: makes the preferred replicas leaders again, or any replica of a partition without one.
+/// <c>logctl partitions elect-leader</c>: runs preferred leader elections, or unclean elections for leaderless partitions.
 /// </summary>
 internal static class PartitionsElectCommand
 {
@@ -136,7 +136,7 @@ internal static class PartitionsElectCommand
     }
 }
 
-/// <summary><c>logctl partitions move</c>: gives partitions other replicas, or stops a move that is in progress.</summary>
+/// <summary><c>logctl partitions move</c>: starts or cancels a partition reassignment.</summary>
 internal static class PartitionsMoveCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -243,7 +243,7 @@ internal static class PartitionsMoveCommand
         ];
 }
 
-/// <summary><c>logctl partitions moves</c>: the moves that are in progress.</summary>
+/// <summary><c>logctl partitions moves</c>: lists the partition reassignments in progress.</summary>
 internal static class PartitionsMovesCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -5,8 +5,7 @@ using LogCluster.Cli.Commands.Common;
 namespace LogCluster.Cli.Commands.Moves;
 
 /// <summary>
-/// <c>logctl rebalance</c>: gives all brokers the same number of replicas and leaders, after brokers have joined or partitions have grown
-/// apart.
+/// <c>logctl rebalance</c>: balances replicas and leaders across brokers, for use after adding brokers or after uneven partition growth.
 /// </summary>
 internal static class RebalanceCommand
 {

@@ -4,7 +4,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
-/// <summary><c>logctl cluster check</c>: one row for each point of the production checklist, with its remedy.</summary>
+/// <summary><c>logctl cluster check</c>: evaluates the production checklist, and prints each item's result and remedy.</summary>
 internal static class ClusterCheckCommand
 {
     public static LogctlCommand Create(CommonOptions common)

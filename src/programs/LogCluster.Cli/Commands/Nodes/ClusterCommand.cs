@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
-/// <summary><c>logctl cluster</c>: describes the nodes of a cluster, and takes them out of it.</summary>
+/// <summary><c>logctl cluster</c>: describes and decommissions the nodes of a cluster.</summary>
 internal static class ClusterCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -30,8 +30,8 @@ internal static class ClusterCommand
 }
 
 /// <summary>
-/// <c>logctl cluster describe</c>: one row for each node; with <c>--features</c> the feature levels, with <c>--apis</c> the API versions of
-/// each broker.
+/// <c>logctl cluster describe</c>: lists the nodes. It shows feature levels with <c>--features</c>, and each broker's API versions with
+/// <c>--apis</c>.
 /// </summary>
 internal static class ClusterDescribeCommand
 {
@@ -139,7 +139,8 @@ internal static class ClusterDescribeCommand
     }
 
     /// <summary>
-    /// How long ago a node fetched the metadata log. That shows whether a controller is alive, which has no address for clients.
+    /// Formats the time since a node last fetched the metadata log. This shows the liveness of controllers, which have no client address to
+    /// probe.
     /// </summary>
     private static Shown LastFetch(QuorumInfo? quorum, int node)
     {

@@ -7,12 +7,15 @@ using LogCluster.Protocol;
 namespace LogCluster.Cli.Commands.Nodes;
 
 /// <summary>
-/// <c>logctl cluster finalize</c>: the last step of an upgrade. Until then every node writes what the former version understands, so the
-/// upgrade can be rolled back (KIP-584).
+/// <c>logctl cluster finalize</c>: completes an upgrade by raising the feature levels (KIP-584). Until then, nodes write formats that the
+/// previous version can read, so rollback remains possible.
 /// </summary>
 internal static class ClusterFinalizeCommand
 {
-    /// <summary>The feature that moves the list of controllers into the log, which is a decision of its own (KIP-853).</summary>
+    /// <summary>
+    /// The name of the feature that stores the voter set in the metadata log (KIP-853). Enabling it is a separate decision from finalizing
+    /// an upgrade.
+    /// </summary>
     private const string KRaftVersion = "kraft.version";
 
     public static LogctlCommand Create(CommonOptions common)

@@ -6,13 +6,15 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Nodes;
 
 /// <summary>
-/// <c>logctl cluster forget</c>: removes stopped nodes from the brokers and from the voters. A running controller would register and join
-/// again, so the command waits until the node has stopped. A node that comes back later joins as a new one. A voter that has given up
-/// its role as a broker may run on; it is removed from the brokers alone.
+/// <c>logctl cluster forget</c>: unregisters stopped nodes as brokers and removes them from the controller quorum. It waits for each node
+/// to stop, because a running controller would rejoin. A node that returns later joins as a new node. A former broker that still runs as a
+/// voter loses only its broker registration.
 /// </summary>
 internal static class ClusterForgetCommand
 {
-    /// <summary>After this silence a node counts as stopped: a running one fetches the metadata log twice a second.</summary>
+    /// <summary>
+    /// The time without a metadata fetch, in ms, after which a node is considered stopped. A running node fetches twice per second.
+    /// </summary>
     private const long SilenceMsMin = 3_000;
 
     /// <summary>How long a controller must outlive its broker to count as still running rather than shutting down.</summary>

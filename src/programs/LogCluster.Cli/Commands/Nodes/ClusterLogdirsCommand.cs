@@ -6,10 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
-/// <summary>
-/// <c>logctl cluster logdirs</c>: what fills the disks. One row for each log directory with its largest topics, or for each topic or
-/// partition in it.
-/// </summary>
+/// <summary><c>logctl cluster logdirs</c>: shows disk usage per log directory with its largest topics, or per topic or partition.</summary>
 internal static class ClusterLogdirsCommand
 {
     private const int LargestCount = 3;

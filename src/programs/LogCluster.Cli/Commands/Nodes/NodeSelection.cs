@@ -8,8 +8,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Nodes;
 
 /// <summary>
-/// The nodes of a command: ids, or ranges such as <c>4-9</c> and <c>4-</c>. A range selects those that are in the cluster, so a script need
-/// not know which nodes there are.
+/// Selects a command's nodes by id or by range, such as <c>4-9</c> or <c>4-</c>. Ranges match only existing nodes, so scripts need not know
+/// their ids.
 /// </summary>
 internal sealed class NodeSelection
 {
@@ -33,7 +33,9 @@ internal sealed class NodeSelection
     }
 
     /// <summary>Returns the selected nodes. If there is nothing to do, it prints the reason and returns none.</summary>
-    /// <param name="mustExist">Fails for a single id that the cluster does not know. Otherwise it may be a node that left before.</param>
+    /// <param name="mustExist">
+    /// Whether an explicit id that the cluster does not know is an error. Otherwise it may identify a node that has already left.
+    /// </param>
     public async Task<IReadOnlySet<int>> ResolveAsync(CommandContext context, bool mustExist = false)
     {
         var ranges = context.Get(_nodes).Select(Parse).ToList();

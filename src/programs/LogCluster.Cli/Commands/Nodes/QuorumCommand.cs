@@ -19,7 +19,7 @@ internal static class QuorumCommand
         };
 }
 
-/// <summary><c>logctl quorum describe</c>: one row for each replica of the metadata log, with its lag.</summary>
+/// <summary><c>logctl quorum describe</c>: prints one row for each replica of the metadata log, with its lag.</summary>
 internal static class QuorumDescribeCommand
 {
     private static readonly string[] Columns =
@@ -217,7 +217,7 @@ internal static class QuorumRemoveCommand
     }
 }
 
-/// <summary>The id of a controller's directory, from <c>quorum describe</c> or its meta.properties.</summary>
+/// <summary>Parses the argument for a controller's directory id, as shown by <c>quorum describe</c> or in meta.properties.</summary>
 internal static class QuorumDirectory
 {
     public static Argument<string> CreateArgument() =>

@@ -6,10 +6,10 @@ using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl amqp</c>: the commands list, set and delete for each <see cref="AmqpKind"/>.</summary>
+/// <summary><c>logctl amqp</c>: provides list, set and delete commands for each <see cref="AmqpKind"/>.</summary>
 internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
 {
-    /// <summary>For the help of each kind: the words that name a resource, and some properties.</summary>
+    /// <summary>The example arguments and options shown in the help for each resource kind.</summary>
     private static readonly Dictionary<string, (string Keys, string Properties)> Examples = new(StringComparer.Ordinal)
     {
         ["vhosts"] = ("shop", " --default-queue-type quorum --max-queues 500"),

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl deadletters</c>: counts and shows dead letters, and sends them back.</summary>
+/// <summary><c>logctl deadletters</c>: counts, shows and redrives dead letters.</summary>
 internal static class DeadLettersCommand
 {
     private const int ShownAtOnce = 500;

@@ -284,7 +284,7 @@ internal static class QueueChanges
         });
     }
 
-    /// <summary>Adds the words that name a queue, and runs a change of that queue.</summary>
+    /// <summary>Adds the queue name argument to a command, and sets a handler that changes the named queue.</summary>
     private static LogctlCommand WithQueueChange(
         this LogctlCommand command,
         CommonOptions common,

@@ -10,7 +10,7 @@ using LogCluster.Rules.Selectors;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl queues</c>: shows the queues of AMQP and the share groups as one kind, and their consumers.</summary>
+/// <summary><c>logctl queues</c>: manages AMQP queues and share groups through the same commands, and shows their consumers.</summary>
 internal static class QueuesCommand
 {
     /// <summary>The interval between the two samples that measure a share group's throughput.</summary>

@@ -147,7 +147,7 @@ internal static class AclsCommand
     }
 }
 
-/// <summary>The words that name ACLs: <c>alice read,write topic/orders</c>.</summary>
+/// <summary>The command-line arguments that specify ACLs, such as <c>alice read,write topic/orders</c>.</summary>
 internal sealed class AclArguments
 {
     public Argument<string> User { get; } =

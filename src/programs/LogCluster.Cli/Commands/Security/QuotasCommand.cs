@@ -82,7 +82,7 @@ internal static class QuotasCommand
     }
 }
 
-/// <summary>An option for each kind of quota.</summary>
+/// <summary>The command-line options that set quotas, one per quota type.</summary>
 internal sealed class RateOptions
 {
     private readonly List<(string Key, Option<string?> Option)> _options = [];

@@ -4,10 +4,10 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Cli.Commands.Security;
 
-/// <summary>The files of a new cluster: mutual TLS between nodes, TLS and SCRAM for clients, and the authorizer.</summary>
-/// <param name="root">The absolute path under which the files name each other.</param>
-/// <param name="port">For clients; controllers have the next one, and brokers the one after it.</param>
-/// <param name="isForDebian">The files of a node name the places of the Debian package, whose service can use no others.</param>
+/// <summary>Generates the files of a new cluster: mutual TLS between nodes, TLS and SCRAM for clients, and the authorizer.</summary>
+/// <param name="root">The absolute base path for references between the files.</param>
+/// <param name="port">The client port. Controllers use port + 1, and inter-broker traffic uses port + 2.</param>
+/// <param name="isForDebian">Whether to use the Debian package's paths, the only paths that its service can access.</param>
 internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, int port, bool isForDebian)
 {
     public const string DebianConfiguration = "/etc/logcluster";

@@ -138,7 +138,9 @@ internal static class TenantsCommand
         }
     }
 
-    /// <summary>Adds a virtual host with the tenant's name, and thus its prefix. Does nothing on a cluster without AMQP.</summary>
+    /// <summary>
+    /// Creates a virtual host named after the tenant, so that its topics have the tenant's prefix. Does nothing on a cluster without AMQP.
+    /// </summary>
     private static async Task AddVirtualHostAsync(AdminClient admin, string tenant)
     {
         const string HostsKey = "amqp.virtual.hosts";

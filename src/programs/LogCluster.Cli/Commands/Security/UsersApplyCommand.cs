@@ -10,8 +10,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Cli.Commands.Security;
 
 /// <summary>
-/// <c>logctl users apply</c>: gives each user of a file its password and exactly its ACLs, and leaves other users alone. A cluster does not
-/// show passwords, so each run sets them again.
+/// <c>logctl users apply</c>: sets the password and exact ACLs of each user listed in a file. Other users are unchanged. Each run sets the
+/// passwords again, because they cannot be read back.
 /// </summary>
 internal static class UsersApplyCommand
 {
@@ -87,12 +87,12 @@ internal static class UsersApplyCommand
     }
 }
 
-/// <summary>A user as a file describes it. Without a password it authenticates some other way, or keeps the one that it has.</summary>
+/// <summary>The desired state of a user in a <c>users apply</c> file. A null password leaves the user's credentials unchanged.</summary>
 internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<Acl> Acls)
 {
     /// <summary>
-    /// Reads the users from a file. Throws <see cref="LogctlException"/> with one plain sentence. Relative paths begin at the file's
-    /// directory.
+    /// Reads the users from a file, resolving relative paths against its directory. Throws <see cref="LogctlException"/> if the file is
+    /// unreadable or invalid.
     /// </summary>
     public static IReadOnlyList<WantedUser> Read(FileInfo file)
     {

@@ -22,7 +22,7 @@ internal static class ConfigCommand
         };
 }
 
-/// <summary><c>logctl config describe</c>: one row for each key, with the source of its value.</summary>
+/// <summary><c>logctl config describe</c>: lists a resource's settings with their values and sources.</summary>
 internal static class ConfigDescribeCommand
 {
     /// <summary>The source that DescribeConfigs reports for a default value.</summary>

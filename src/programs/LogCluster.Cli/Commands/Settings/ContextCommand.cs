@@ -4,7 +4,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Settings;
 
-/// <summary><c>logctl context</c>: names for clusters, so that commands need no address.</summary>
+/// <summary><c>logctl context</c>: manages named connection profiles, so that commands need no cluster address.</summary>
 internal static class ContextCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -7,7 +7,7 @@ using LogCluster.SchemaFormats;
 
 namespace LogCluster.Cli.Commands.Topics;
 
-/// <summary><c>logctl schemas</c>: the subjects of the cluster's registry, or of another one.</summary>
+/// <summary><c>logctl schemas</c>: manages subjects in the cluster's schema registry or an external registry.</summary>
 internal static class SchemasCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -282,7 +282,7 @@ internal static class SchemasCommand
     }
 }
 
-/// <summary>The argument and the options with which a command takes a schema.</summary>
+/// <summary>The command-line argument and options that specify a schema file.</summary>
 internal sealed class SchemaFile
 {
     private readonly Argument<string> _file = new("file") { Description = "The file with the schema; - for stdin." };

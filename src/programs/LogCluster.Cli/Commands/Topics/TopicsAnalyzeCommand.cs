@@ -9,7 +9,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Topics;
 
-/// <summary><c>logctl topics analyze</c>: how much is written to each topic, and in which batches.</summary>
+/// <summary><c>logctl topics analyze</c>: reports each topic's write throughput, batch sizes and compression.</summary>
 internal static class TopicsAnalyzeCommand
 {
     private const string DefaultPeriod = "1h";

@@ -9,8 +9,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Topics;
 
 /// <summary>
-/// <c>logctl topics apply</c>: creates and changes topics until they are as a file describes them. It deletes nothing, so a topic that the
-/// file no longer has remains. With <c>--wait</c> it is patient with a cluster that has just been installed.
+/// <c>logctl topics apply</c>: creates and updates topics to match a file. It never deletes topics that the file omits. With <c>--wait</c>,
+/// it retries while a new cluster starts.
 /// </summary>
 internal static class TopicsApplyCommand
 {
@@ -66,7 +66,7 @@ internal static class TopicsApplyCommand
         static (string, List<string>) OutcomeOf(List<string> changes) => (changes.Count > 0 ? "changed" : "unchanged", changes);
     }
 
-    /// <summary>The replicas of each partition, without those that a move adds for a while.</summary>
+    /// <summary>Returns a topic's replication factor, excluding replicas temporarily added by a reassignment.</summary>
     private static async Task<int> CountReplicasAsync(AdminClient admin, WantedTopic topic, TopicInfo found)
     {
         var count = found.Partitions.Min(partition => partition.Replicas.Count);
@@ -119,13 +119,13 @@ internal static class TopicsApplyCommand
     }
 }
 
-/// <summary>A topic as a file describes it. Null stands for the default of the cluster.</summary>
+/// <summary>The desired state of a topic in a <c>topics apply</c> file. Null values select the cluster defaults.</summary>
 internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas, SortedDictionary<string, string> Config)
 {
     /// <summary>Whether the entry configures a group instead of a topic.</summary>
     public bool IsGroup { get; private init; }
 
-    /// <summary>Reads the topics from a file. Throws <see cref="LogctlException"/> with one plain sentence.</summary>
+    /// <summary>Reads the topics from a file. Throws <see cref="LogctlException"/> if the file is unreadable or invalid.</summary>
     public static IReadOnlyList<WantedTopic> Read(FileInfo file)
     {
         try

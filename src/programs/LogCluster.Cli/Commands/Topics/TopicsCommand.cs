@@ -38,7 +38,7 @@ internal static class TopicsCommand
     }
 }
 
-/// <summary><c>logctl topics list</c>: one row for each topic.</summary>
+/// <summary><c>logctl topics list</c>: prints one row for each topic.</summary>
 internal static class TopicsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -80,7 +80,7 @@ internal static class TopicsListCommand
     private static Shown Tinted(int count, Tone tone) => new(count, Tone: count > 0 ? tone : Tone.Plain);
 }
 
-/// <summary><c>logctl topics describe</c>: one row for each partition, with the offsets of its log.</summary>
+/// <summary><c>logctl topics describe</c>: prints one row for each partition, with the offsets of its log.</summary>
 internal static class TopicsDescribeCommand
 {
     private static readonly string[] Columns =
@@ -186,7 +186,9 @@ internal static class TopicsDescribeCommand
         }
     }
 
-    /// <summary>The replicas of those topics that are tiered. It asks all brokers only if there is such a topic.</summary>
+    /// <summary>
+    /// Returns the tiered replicas of the given topics, by partition. Queries all brokers only if a topic has tiered storage enabled.
+    /// </summary>
     private static async Task<ILookup<TopicPartition, LogSize>> FindTieredAsync(CommandContext context, HashSet<string> topics)
     {
         var settings = await context.Admin.Configs.ReadTopicsAsync(topics, "remote.storage.enable");
@@ -208,7 +210,7 @@ internal static class TopicsDescribeCommand
         offsets.TryGetValue(partition, out var found) && found.Offset >= 0 ? found.Offset : null;
 }
 
-/// <summary><c>--time</c>, with the values that kafka-get-offsets has for it.</summary>
+/// <summary>Parses the <c>--time</c> option for offset lookups, accepting the values of kafka-get-offsets.</summary>
 internal static class OffsetTime
 {
     public const string Help =

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Topics;
 
-/// <summary><c>logctl topics create</c>: shows the new topics with the cluster's defaults.</summary>
+/// <summary><c>logctl topics create</c>: creates topics, and shows them with the cluster defaults filled in.</summary>
 internal static class TopicsCreateCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -6,8 +6,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Transactions;
 
 /// <summary>
-/// <c>logctl txn abort</c>: has the coordinator abort the transaction of an id, or ends one that hangs in a single partition. Shows what it
-/// would abort without <c>--execute</c>.
+/// <c>logctl txn abort</c>: aborts a transaction through its coordinator, or a hanging transaction in a single partition. Without
+/// <c>--execute</c>, it shows only a preview.
 /// </summary>
 internal static class TransactionsAbortCommand
 {
@@ -103,7 +103,7 @@ internal static class TransactionsAbortCommand
     }
 }
 
-/// <summary><c>logctl txn find-hanging</c>: transactions that block consumers and will not end by themselves.</summary>
+/// <summary><c>logctl txn find-hanging</c>: lists transactions that block consumers and will not end by themselves.</summary>
 internal static class TransactionsFindHangingCommand
 {
     public static LogctlCommand Create(CommonOptions common)

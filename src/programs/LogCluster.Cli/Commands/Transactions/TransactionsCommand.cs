@@ -23,9 +23,7 @@ internal static class TransactionsCommand
         Shown.Seconds(transaction.OpenSeconds, transaction.OpenSeconds * 1000 > transaction.TimeoutMs ? Tone.Warning : Tone.Plain);
 }
 
-/// <summary>
-/// <c>logctl txn list</c>: the transactional ids of all brokers, with the records that wait for the end of each open transaction.
-/// </summary>
+/// <summary><c>logctl txn list</c>: lists all transactional ids, with the number of records that each open transaction blocks.</summary>
 internal static class TransactionsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -87,7 +85,9 @@ internal static class TransactionsListCommand
         });
     }
 
-    /// <summary>Counts the records behind a transaction; null if a partition is unknown, because 0 would look healthy.</summary>
+    /// <summary>
+    /// Counts the records that a transaction blocks; null if any partition's count is unknown, because 0 would look healthy.
+    /// </summary>
     private static long? CountWaiting(TransactionInfo transaction, SortedDictionary<TopicPartition, WaitingRecords> waiting) =>
         transaction.Partitions.All(partition => partition.Topic == CoordinatorKind.Group.Topic || waiting.ContainsKey(partition))
             ? transaction.Partitions.Sum(partition => waiting.GetValueOrDefault(partition).Count)
@@ -105,7 +105,8 @@ internal static class TransactionsListCommand
 }
 
 /// <summary>
-/// <c>logctl txn describe</c>: one row for each partition of a transaction. A transactional id without an open transaction has a row, too.
+/// <c>logctl txn describe</c>: prints one row for each partition of a transaction. A transactional id without an open transaction has a
+/// row, too.
 /// </summary>
 internal static class TransactionsDescribeCommand
 {

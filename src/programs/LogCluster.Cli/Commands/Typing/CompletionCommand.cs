@@ -8,7 +8,8 @@ namespace LogCluster.Cli.Commands.Typing;
 internal static class CompletionCommand
 {
     /// <summary>
-    /// The script passes the line up to the cursor to the <c>[suggest]</c> directive, which prints one suggestion on each line.
+    /// The Bash completion script. It passes the line up to the cursor to the <c>[suggest]</c> directive, which prints one suggestion per
+    /// line.
     /// </summary>
     private const string Bash = """
         _logctl() {

@@ -5,8 +5,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Typing;
 
 /// <summary>
-/// The options of Kafka's scripts and of rpk that logctl accepts under its own names. They are not in the help, which lists one name for
-/// each option. A translation applies only to commands that have its target.
+/// Translates the options of Kafka scripts and rpk to logctl options. The help omits these aliases. A translation applies only if the
+/// command has the corresponding logctl option or argument.
 /// </summary>
 internal static class KafkaOptions
 {
@@ -86,16 +86,17 @@ internal static class KafkaOptions
         ("groups", "--delete-offsets", ["offsets", "delete"]),
     ];
 
-    /// <summary>The words that select the same action here; null for an unknown action.</summary>
+    /// <summary>Returns the logctl command for a Kafka script action, such as <c>--reset-offsets</c>; null for an unknown action.</summary>
     public static string[]? FindAction(Command command, string word) =>
         Array.Find(Actions, action => action.Command == command.Name && action.Theirs == word).Ours;
 
     /// <summary>
-    /// Whether Kafka's script runs this action at once. A script that relies on that must not continue with nothing done.
+    /// Returns whether a Kafka script applies this action without <c>--execute</c>. Existing scripts rely on that, so logctl must not
+    /// merely preview it.
     /// </summary>
     public static bool ExecutesAtOnce(string action) => action is "--delete" or "--delete-offsets" or "--election-type";
 
-    /// <summary>The accepted names, for suggestions.</summary>
+    /// <summary>Returns the Kafka and rpk option names that a command accepts, for spelling suggestions.</summary>
     public static IEnumerable<string> NamesFor(Command command) =>
         Names
             .Concat(Needless.Select(name => (name.Theirs, Ours: name.In)))
@@ -201,7 +202,9 @@ internal static class KafkaOptions
         return true;
     }
 
-    /// <summary>The partitions in a file of kafka-leader-election: <c>{"partitions": [{"topic": "orders", "partition": 1}]}</c>.</summary>
+    /// <summary>
+    /// Reads the partitions in a file of kafka-leader-election: <c>{"partitions": [{"topic": "orders", "partition": 1}]}</c>.
+    /// </summary>
     private static IEnumerable<string> PartitionsIn(string path)
     {
         try
@@ -240,7 +243,7 @@ internal static class KafkaOptions
 
     private static bool IsEntity(string name) => name is "--entity-type" or "--entity-name" or "--entity-default";
 
-    /// <summary><c>--entity-type topics --entity-name orders</c>, in either order, becomes <c>topic/orders</c>.</summary>
+    /// <summary>Translates <c>--entity-type topics --entity-name orders</c>, in either order, to <c>topic/orders</c>.</summary>
     private static string EntityOf(List<string> words, ref int at)
     {
         var given = new SortedDictionary<string, string>(StringComparer.Ordinal);
@@ -254,7 +257,7 @@ internal static class KafkaOptions
         return given.TryGetValue("--entity-name", out var name) ? $"{ours}/{name}" : ours;
     }
 
-    /// <summary>Kafka separates settings by commas, and encloses a value with commas in brackets: <c>a=1,b=[x,y]</c>.</summary>
+    /// <summary>Splits a Kafka settings list at commas, except inside brackets: <c>a=1,b=[x,y]</c>.</summary>
     private static IEnumerable<string> SplitConfigs(string text)
     {
         var start = 0;

@@ -4,7 +4,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Typing;
 
-/// <summary>The properties of Kafka's console consumer and producer, such as <c>--property print.key=true</c>.</summary>
+/// <summary>
+/// Translates Kafka console consumer and producer properties, such as <c>--property print.key=true</c>, to logctl options.
+/// </summary>
 internal static class KafkaProperties
 {
     private const string SeparatorKey = "key.separator";
@@ -19,7 +21,7 @@ internal static class KafkaProperties
         "--command-property",
     ];
 
-    /// <summary>Properties of the clients themselves that have an option here.</summary>
+    /// <summary>Maps Kafka client properties to the equivalent logctl options.</summary>
     private static readonly (string Name, string Ours)[] OfClients =
     [
         ("acks", "--acks"),
@@ -40,7 +42,7 @@ internal static class KafkaProperties
         ("print.value", "%v"),
     ];
 
-    /// <summary>Removes the properties from the words, and returns logctl's own options with the same effect.</summary>
+    /// <summary>Removes Kafka properties from the command-line arguments, and returns the equivalent logctl options.</summary>
     public static List<string> Translate(Command command, List<string> words)
     {
         var isConsumer = TypedWords.OptionOf(command, "--keys") is not null;

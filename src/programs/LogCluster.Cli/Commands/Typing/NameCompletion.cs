@@ -9,11 +9,11 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Typing;
 
 /// <summary>
-/// Suggests the names of topics, groups, queues and transactions of the cluster. A cluster that does not respond at once suggests nothing.
+/// Provides shell completion for topic, group, queue and transaction names. Suggests nothing if the cluster does not respond quickly.
 /// </summary>
 internal sealed class NameCompletion(CommonOptions common)
 {
-    /// <summary>The shell waits this long after the Tab key.</summary>
+    /// <summary>The default timeout for fetching completion suggestions from the cluster.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     public void AddTo(Command command)

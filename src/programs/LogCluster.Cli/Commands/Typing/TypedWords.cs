@@ -6,8 +6,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Typing;
 
 /// <summary>
-/// Checks the words of a command line before the parser sees them, because the parser takes an unknown option for the next argument:
-/// <c>--replication-factor</c> became the name of a topic. Accepts the options of Kafka's scripts, and suggests the nearest word otherwise.
+/// Validates command-line arguments before parsing, because the parser would treat an unknown option as a positional argument, such as a
+/// topic name. Translates Kafka script options, and suggests corrections for unknown words.
 /// </summary>
 internal static class TypedWords
 {
@@ -15,7 +15,8 @@ internal static class TypedWords
     private const string EndOfOptions = "--";
 
     /// <summary>
-    /// Returns the words in logctl's own terms. Throws <see cref="WrongCommandLineException"/> for an unknown command or option.
+    /// Rewrites command-line arguments to logctl's own command and option names. Throws <see cref="WrongCommandLineException"/> for an
+    /// unknown command or option.
     /// </summary>
     public static IReadOnlyList<string> Translate(Command root, IReadOnlyList<string> typed)
     {
@@ -75,7 +76,7 @@ internal static class TypedWords
         return [.. path, "--help"];
     }
 
-    /// <summary>Adds <c>--execute</c> for an action that Kafka's scripts carry out at once, but not if only a plan is wanted.</summary>
+    /// <summary>Adds <c>--execute</c> for actions that Kafka scripts apply immediately, unless <c>--dry-run</c> is given.</summary>
     private static void AddExecute(IReadOnlyList<string> words, List<string> rest)
     {
         var isPlan = rest.Contains("--dry-run");
@@ -84,7 +85,7 @@ internal static class TypedWords
     }
 
     /// <summary>
-    /// Finds words with a single dash that the parser took for arguments. Numbers such as -10 are arguments.
+    /// Rejects unknown single-dash options that the parser treated as positional arguments. Negative numbers such as -10 are allowed.
     /// </summary>
     public static void CheckArguments(ParseResult parsed, IReadOnlyList<string> words)
     {
@@ -117,7 +118,7 @@ internal static class TypedWords
         return OptionsOf(command).FirstOrDefault(option => option.Name == name || option.Aliases.Contains(name));
     }
 
-    /// <summary>The words that call a command, such as <c>logctl topics create</c>.</summary>
+    /// <summary>Returns a command's full name, such as <c>logctl topics create</c>.</summary>
     public static string PathOf(Command command) =>
         command.Parents.OfType<Command>().FirstOrDefault() is { } parent ? $"{PathOf(parent)} {command.Name}" : command.Name;
 
@@ -126,7 +127,9 @@ internal static class TypedWords
     private static bool IsLongOption(string word) =>
         word.Length > 2 && word.StartsWith("--", StringComparison.Ordinal) && char.IsAsciiLetter(word[2]);
 
-    /// <summary>Moves the words that select the command from <paramref name="words"/> to <paramref name="path"/>.</summary>
+    /// <summary>
+    /// Returns the selected subcommand, and moves its name parts from <paramref name="words"/> to <paramref name="path"/>.
+    /// </summary>
     private static Command FindCommand(Command root, List<string> words, List<string> path)
     {
         var command = root;
@@ -213,8 +216,8 @@ internal static class TypedWords
     }
 
     /// <summary>
-    /// Finds the command for words in another order (<c>create topic</c>), in another family (<c>groups lag</c>), or without one (<c>topic
-    /// produce</c>, as in rpk).
+    /// Suggests the intended command for reversed words (<c>create topic</c>), a wrong parent (<c>groups lag</c>), or a superfluous parent
+    /// (rpk's <c>topic produce</c>).
     /// </summary>
     private static string? FindElsewhere(Command root, Command command, string word, List<string> words)
     {

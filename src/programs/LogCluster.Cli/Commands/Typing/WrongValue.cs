@@ -4,12 +4,12 @@ using System.Globalization;
 
 namespace LogCluster.Cli.Commands.Typing;
 
-/// <summary>Says what an option or argument takes instead of the typed value. The parser's own sentences name types of .NET.</summary>
+/// <summary>Builds error messages for invalid option and argument values, replacing parser messages that mention .NET types.</summary>
 internal static class WrongValue
 {
     private const int AnyNumber = 3;
 
-    /// <summary>Rewords the parser's error about a value; null for another kind of error, or one that is in our words already.</summary>
+    /// <summary>Rewords a parser error about an invalid value; null for other errors and for messages that logctl itself wrote.</summary>
     public static string? Describe(ParseError error) =>
         error.Message.StartsWith('-')
             ? null
@@ -39,7 +39,7 @@ internal static class WrongValue
     private static object? DefaultOf(Option option) =>
         option.HasDefaultValue && NumberOf(option.ValueType) == option.ValueType ? option.GetDefaultValue() : null;
 
-    /// <summary>The type of the number or numbers that a value consists of; null for other values.</summary>
+    /// <summary>Returns the numeric type of a scalar, nullable or array value; null if it is not numeric.</summary>
     private static Type? NumberOf(Type type)
     {
         var single = type.GetElementType() ?? Nullable.GetUnderlyingType(type) ?? type;
