@@ -12,7 +12,10 @@ public sealed class Amqp10Protocol : IQueueProtocol
 
     public bool Accepts(ReadOnlySpan<byte> header) => header.StartsWith("AMQP"u8) && header is [_, _, _, _, _, 1, 0, 0];
 
-    /// <summary>Allows the protocol headers and SASL frames. No AMQP 0-9-1 frame begins with a zero.</summary>
+    /// <summary>
+    /// Returns whether a frame is allowed before authentication: a protocol header or a SASL frame. A leading zero rules out AMQP 0-9-1
+    /// frames.
+    /// </summary>
     public bool PrecedesLogin(ReadOnlySpan<byte> frame) => Accepts(frame) || frame is [0, _, _, _, _, (byte)FrameType.Sasl, ..];
 
     public IHandshake Begin(ClientLogin login) => new Handshake(login);

@@ -26,8 +26,8 @@ using LogCluster.QueueService.Transactions;
 namespace LogCluster.QueueService;
 
 /// <summary>
-/// The queue service of a broker. It does nothing until the first client of the cluster has caused <c>__amqp_topology</c> to be created.
-/// From then on it runs on every broker, because one without a listener may lead queues, too. Thread-safe.
+/// The queue service of a broker. It stays inactive until the cluster's first AMQP client triggers the creation of <c>__amqp_topology</c>.
+/// It then runs on every broker, because brokers without an AMQP listener may also lead queues. Thread-safe.
 /// </summary>
 public sealed class QueueNode
 {
@@ -56,7 +56,7 @@ public sealed class QueueNode
     private volatile bool _isDraining;
 
     /// <summary>Creates the queue service of a broker.</summary>
-    /// <param name="router">For the links to other nodes.</param>
+    /// <param name="router">The router for connections to other nodes.</param>
     public QueueNode(AmqpContext node, LeaderRouter router)
     {
         _node = node;
@@ -112,7 +112,7 @@ public sealed class QueueNode
         return declaration ?? (hasLease ? new(MessageFormat.Published) : null);
     }
 
-    /// <summary>Applies a metadata image, after the partitions have applied it. One call at a time.</summary>
+    /// <summary>Applies a metadata image, after the partitions have applied it. Calls must not overlap.</summary>
     /// <param name="touched">The topics that have changed since the last call.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
@@ -157,7 +157,7 @@ public sealed class QueueNode
     public Task<RpcResult<PeekQueueResponse>> PeekAsync(PeekQueueRequest request, RpcContext context) =>
         new QueuePeek(_frontend, _leaders, context).ServeAsync(request);
 
-    /// <summary>Refreshes the topology leadership after a log whose creation had failed becomes available.</summary>
+    /// <summary>Re-evaluates topology leadership when a log becomes available after a failed creation.</summary>
     public void OnLogRecovered() => _leadership.Refresh();
 
     /// <summary>Processes a link frame from another node. Returns false if that node must begin a new stream.</summary>
@@ -191,7 +191,7 @@ public sealed class QueueNode
         return _topologyLeader.StopAsync();
     }
 
-    /// <summary>Completes after <see cref="StopAsync"/>, when nothing here changes a log any more.</summary>
+    /// <summary>Waits until the queue service has stopped modifying logs. Call after <see cref="StopAsync"/>.</summary>
     public Task WaitUntilStoppedAsync() => _cleaner.WaitUntilStoppedAsync();
 
     private void OnBreak(NodeId peer, bool isGone)

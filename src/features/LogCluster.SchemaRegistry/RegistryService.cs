@@ -31,7 +31,9 @@ public sealed partial class RegistryService
     /// <summary>The peak memory needed to evaluate one request.</summary>
     private const int LaneBytes = 64 << 20;
 
-    /// <summary>The minimum interval between attempts to retire an id, which fail while another registry runs.</summary>
+    /// <summary>
+    /// The minimum interval between attempts to retire a deleted schema id. Attempts fail while another registry is running.
+    /// </summary>
     private const int RetirementIntervalMs = 10_000;
 
     private const int LoggedBytesMax = 1_000;
@@ -53,7 +55,9 @@ public sealed partial class RegistryService
     private readonly ParsedSchemas _parsed;
     private readonly Counter<long>? _calls;
 
-    /// <summary>The locks that bound the threads and memory used by expensive requests. Each user maps to one lane.</summary>
+    /// <summary>
+    /// The locks (lanes) that limit concurrent expensive requests, to bound thread and memory use. Each user maps to one lane.
+    /// </summary>
     private readonly AsyncLock[] _lanes;
 
     /// <summary>Per-user locks, so that each user has at most one request queued for its lane.</summary>
@@ -163,7 +167,7 @@ public sealed partial class RegistryService
             : throw new InvalidDataException("the schemas do not fit into the memory of the nodes");
     }
 
-    /// <summary>Creates <c>_schemas</c> if it is missing. The metadata shows the result.</summary>
+    /// <summary>Tries to create <c>_schemas</c> if it is missing. The caller must check the metadata for the result.</summary>
     public Task TryCreateTopicAsync() => _writer.TryCreateTopicAsync();
 
     /// <summary>Commits restored records on the leader, unless the log has grown past the offset. Returns false on failure.</summary>
@@ -230,7 +234,9 @@ public sealed partial class RegistryService
             );
     }
 
-    /// <summary>Sends the leader a request that changes nothing, because each commit also retires the highest deleted id.</summary>
+    /// <summary>
+    /// Triggers retirement of the highest deleted schema id by sending the leader a no-op request. Every commit retires that id.
+    /// </summary>
     private void BeginRetirement(Caller caller)
     {
         var (monotonicMs, call) = (_node.Runtime.Time.MonotonicMs(), new RegistryCall("GET", "/"));

@@ -7,7 +7,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry;
 
 /// <summary>Loads the registry state from a backup, and builds the records that restore selected subjects. Not thread-safe.</summary>
-/// <param name="isWanted">Chooses the subjects by their topics. The targets of their references come with them.</param>
+/// <param name="isWanted">Selects subjects by topic name. Schemas that they reference are included too.</param>
 public sealed class SavedSchemas(Func<string, bool> isWanted)
 {
     private readonly StateBuilder _builder = new();
@@ -15,10 +15,10 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
     /// <summary>The highest schema id in the backup; 0 without schemas.</summary>
     public int HighestId => _builder.Build(nextOffset: 0).HighestId;
 
-    /// <summary>New schemas must get higher ids than this after the restore; 0 for no such limit.</summary>
+    /// <summary>The highest reserved schema id: schemas registered after the restore receive higher ids. 0 reserves none.</summary>
     public int ReservedId { get; set; }
 
-    /// <summary>Returns the record after which the registry assigns only higher ids.</summary>
+    /// <summary>Builds a record that reserves all schema ids up to <c>id</c>, so that the registry assigns only higher ids.</summary>
     public static StateRecord Reserve(int id) => RegistryRecords.Of("NOOP", $"{RegistryRecords.RetiredPrefix}{id}", new() { ["id"] = id });
 
     /// <summary>Applies the next batches of the saved <c>_schemas</c>.</summary>

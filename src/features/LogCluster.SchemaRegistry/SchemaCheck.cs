@@ -13,7 +13,7 @@ namespace LogCluster.SchemaRegistry;
 /// <summary>
 /// Validates a batch for a topic that requires schemas. Most records repeat the previous schema id, which costs one comparison.
 /// </summary>
-/// <param name="state">Null while the node has read no schemas.</param>
+/// <param name="state">The registry state, or null if the node has not loaded any schemas.</param>
 /// <param name="producer">The producer's permissions; null for the cluster itself.</param>
 internal sealed class SchemaCheck(string topic, SchemaDemand demand, Access? producer, RegistryState? state, ParsedSchemas parsed)
     : ISchemaCheck
@@ -21,7 +21,10 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, Access? pro
     /// <summary>The extra work budget per payload byte. A large record gets at most twice the budget of a small one.</summary>
     private const long StepsPerByte = 50;
 
-    /// <summary>The work after which a check pauses. Each turn decompresses the batch again, so turns must not be much shorter.</summary>
+    /// <summary>
+    /// The validation steps per turn, after which the check yields. Each turn decompresses the batch again, so much shorter turns would be
+    /// wasteful.
+    /// </summary>
     private const long TurnSteps = WorkBudget.RequestSteps / 2;
 
     private static readonly byte[] KeyHeader = Encoding.UTF8.GetBytes(SchemaTag.KeyHeader);

@@ -15,7 +15,7 @@ internal sealed class AmqpConnection : QueueConnection
     private readonly bool _takesBlocks;
 
     /// <summary>Creates the connection after a successful handshake.</summary>
-    /// <param name="capabilities">The extensions that the client understands.</param>
+    /// <param name="capabilities">The protocol extensions that the client supports.</param>
     public AmqpConnection(ClientLogin login, ConnectionParameters parameters, FieldTable capabilities)
         : base(login, parameters)
     {
@@ -32,7 +32,9 @@ internal sealed class AmqpConnection : QueueConnection
 
     public void Touch(ChannelLine line) => _touched.Add(line);
 
-    /// <summary>Releases the memory of a method, and of a message that no publisher has taken over.</summary>
+    /// <summary>
+    /// Releases the memory charged for a method. For a publish, releases the message unless a publisher has taken ownership of it.
+    /// </summary>
     public void Release(ClientMethod method)
     {
         if (method is not ClientMethod.Publish publish)

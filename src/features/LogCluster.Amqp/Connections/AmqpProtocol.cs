@@ -4,15 +4,19 @@ using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Connections;
 
-/// <summary>AMQP 0-9-1 for the listeners of a node.</summary>
+/// <summary>Serves AMQP 0-9-1 on the AMQP listeners of a node.</summary>
 public sealed class AmqpProtocol : IQueueProtocol
 {
     public Framing Framing { get; } = new AmqpFraming();
 
-    /// <summary>Accepts any header, because an unknown one is answered with the supported version (section 4.2.2).</summary>
+    /// <summary>
+    /// Accepts every protocol header, because the handshake responds to an unknown header with the supported version (section 4.2.2).
+    /// </summary>
     public bool Accepts(ReadOnlySpan<byte> header) => true;
 
-    /// <summary>Allows any protocol header and connection.start-ok. A throttled client also sends tune-ok and open.</summary>
+    /// <summary>
+    /// Returns whether a frame is allowed before authentication: a protocol header, start-ok, or a throttled client's tune-ok or open.
+    /// </summary>
     public bool PrecedesLogin(ReadOnlySpan<byte> frame) =>
         frame
             is [not (byte)FrameType.Body, _, _, _, _, _, _, _]

@@ -21,7 +21,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
     private bool _hasNewSettlements;
     private int _unroutedPublishCount;
 
-    /// <summary>The error with which the channel closes, as soon as its running method has ended.</summary>
+    /// <summary>The error that closes the channel once the current method completes; null if there is no error.</summary>
     private AmqpException? _failure;
 
     public ushort Number => number;
@@ -40,8 +40,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
         || PublishWaitsSinceMs != long.MaxValue;
 
     /// <summary>
-    /// Since when publishes have waited for their queues or for a routing lease, on the monotonic clock; <see cref="long.MaxValue"/> if
-    /// none waits.
+    /// The monotonic time when publishes began waiting for their queues or a routing lease; <see cref="long.MaxValue"/> if none is waiting.
     /// </summary>
     public long PublishWaitsSinceMs =>
         Math.Min(
@@ -102,7 +101,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
             Touch();
     }
 
-    /// <summary>Runs the methods that wait. If the connection is ending, it then closes the channel.</summary>
+    /// <summary>Starts executing the queued methods. If the connection is closing, closes the channel afterwards.</summary>
     public void Run()
     {
         if (_isRunning)

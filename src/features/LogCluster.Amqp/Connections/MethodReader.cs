@@ -10,7 +10,7 @@ namespace LogCluster.Amqp.Connections;
 /// Decodes the frames of an open connection into methods, and joins each publish with its content. Runs on the receive loop, and blocks
 /// that loop at the limits of the <see cref="InboundLimiter"/>. The caller must clear the reader after an <see cref="AmqpException"/>.
 /// </summary>
-/// <param name="post">Takes each method, with its memory.</param>
+/// <param name="post">Receives each decoded method, and takes ownership of its memory.</param>
 internal sealed class MethodReader(AmqpConnection connection, ClientSession session, Action<ClientMethod> post) : IFrameReader
 {
     private readonly Dictionary<ushort, Content> _incomplete = [];
@@ -41,7 +41,7 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
         }
     }
 
-    /// <summary>Drops the messages that are incomplete.</summary>
+    /// <summary>Discards partially received messages and releases their memory.</summary>
     public void Clear()
     {
         session.InboundLimiter.Budget.Release(_incompleteBytes);
@@ -129,7 +129,7 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
 
     private sealed record Content(ClientMethod.Publish Method, byte[] Route)
     {
-        /// <summary>The message; null until its header has come.</summary>
+        /// <summary>The message buffer; null until the content header arrives.</summary>
         public Memory<byte>? Bytes { get; set; }
 
         public ulong MissingBytes { get; set; }

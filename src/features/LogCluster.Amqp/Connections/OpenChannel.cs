@@ -8,7 +8,10 @@ namespace LogCluster.Amqp.Connections;
 /// <summary>Translates the methods of an open channel into queue service calls, one method at a time.</summary>
 internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
 {
-    /// <summary>The number of declarations that wait for publishes before the client is assumed to declare before each publish.</summary>
+    /// <summary>
+    /// The maximum number of declarations that wait for earlier publishes. Beyond this limit, the client is assumed to declare before every
+    /// publish.
+    /// </summary>
     private const int WaitingDeclarationsMax = 16;
 
     private readonly QueueOperations _queues = new(session);
@@ -95,7 +98,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
         }
     }
 
-    /// <summary>Requeues the client's unacknowledged messages, and confirms its publishes.</summary>
+    /// <summary>Closes the channel: requeues unacknowledged messages and confirms outstanding publishes.</summary>
     public async Task CloseAsync()
     {
         Replies?.End();

@@ -11,7 +11,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// One call of the API: its input, and the part of the topology that its caller may see. A null virtual host stands for all.
+/// The context of one management API call: the request, and the topology visible to the caller. A null virtual host argument selects all
+/// virtual hosts.
 /// </summary>
 internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 {
@@ -102,11 +103,13 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
             ? entry
             : null;
 
-    /// <summary>Calls the service as the caller; see <see cref="DirectSession.UseAsync"/>.</summary>
+    /// <summary>Runs queue service operations with the caller's permissions; see <see cref="DirectSession.UseAsync"/>.</summary>
     public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work);
 
-    /// <summary>Calls the service for an import or a virtual host deletion, for which an administrator needs no permission.</summary>
+    /// <summary>
+    /// Runs queue service operations for an import or a virtual host deletion. Administrators bypass the permission checks.
+    /// </summary>
     public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work, IsAdministrator);
 
@@ -120,7 +123,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     public void Inspect(string host, bool asAdministrator, Action<ClientSession> check) =>
         DirectSession.Inspect(frontend, request.Caller, host, asAdministrator && IsAdministrator, check);
 
-    /// <summary>Completes when every node has the metadata that this one has.</summary>
+    /// <summary>Waits until every node has caught up with this node's current metadata.</summary>
     public Task SpreadMetadataAsync()
     {
         var offset = Node.Image.NextOffset;

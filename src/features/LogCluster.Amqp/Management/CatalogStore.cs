@@ -8,12 +8,12 @@ using LogCluster.Rules;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Reads and changes the <see cref="AmqpCatalog"/> for one API call. The node writes in its own name, so the caller must authorize each
-/// change.
+/// Reads and changes the <see cref="AmqpCatalog"/> for one API call. Writes use the node's own principal, so the calling code must
+/// authorize each change.
 /// </summary>
 internal sealed class CatalogStore(ApiCall call)
 {
-    /// <summary>The most entries or passwords in one controller request.</summary>
+    /// <summary>The maximum number of entries or passwords in one controller request.</summary>
     public const int RequestEntriesMax = 1_000;
 
     public AmqpCatalog Current => Image.Acls.Catalog;
@@ -31,7 +31,9 @@ internal sealed class CatalogStore(ApiCall call)
 
     public IEnumerable<CatalogEntry> All(CatalogKind kind) => Current.Entries.Where(entry => entry.Key.Kind == kind);
 
-    /// <summary>Returns the entry, or throws <see cref="AmqpException"/> if the cluster cannot store it yet.</summary>
+    /// <summary>
+    /// Validates that the cluster's release level supports an entry, and returns the entry. Throws <see cref="AmqpException"/> otherwise.
+    /// </summary>
     public CatalogEntry Checked(CatalogEntry entry) =>
         !entry.IsRemoval && Image.FindObstacle(ReleaseLevel.V011) is { } obstacle
             ? throw AmqpException.Precondition($"the {AclWords.Of(entry.Key.Kind).Replace('-', ' ')} cannot be set, because {obstacle}")
@@ -39,7 +41,9 @@ internal sealed class CatalogStore(ApiCall call)
 
     public Task RemoveAsync(IEnumerable<CatalogEntry> entries) => ApplyAsync(entries.Select(entry => CatalogEntry.Removal(entry.Key)));
 
-    /// <summary>Applies changes, of which the last for each key counts. Completes when every node enforces them.</summary>
+    /// <summary>
+    /// Applies catalog changes, and waits until every node enforces them. If several changes have the same key, the last wins.
+    /// </summary>
     public async Task ApplyAsync(params IEnumerable<CatalogEntry> changes)
     {
         var effective = changes

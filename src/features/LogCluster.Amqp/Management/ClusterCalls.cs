@@ -8,7 +8,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The calls about the cluster as a whole. Totals count only the objects that the caller sees.</summary>
+/// <summary>Serves the cluster-wide calls of the management API. Totals include only objects visible to the caller.</summary>
 internal sealed class ClusterCalls(ApiCall call)
 {
     public const string IdParameter = "internal_cluster_id";

@@ -7,11 +7,13 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Exports and imports RabbitMQ's file of definitions.</summary>
-/// <param name="host">Null for all virtual hosts, which each entry then names.</param>
+/// <summary>Exports and imports RabbitMQ definitions files.</summary>
+/// <param name="host">The virtual host, or null for all virtual hosts. With null, each entry specifies its own virtual host.</param>
 internal sealed class DefinitionCalls(ApiCall call, string? host)
 {
-    /// <summary>The number of sessions that declare concurrently, and so share topology writes.</summary>
+    /// <summary>
+    /// The number of concurrent sessions that an import uses, so that declarations are batched into fewer topology writes.
+    /// </summary>
     private const int Lanes = 16;
 
     private readonly HashSet<(string Section, int Index)> _skipped = [];
@@ -140,7 +142,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         return note;
     }
 
-    /// <summary>Imports users and permissions in few controller requests. Of two entries for one key, the last counts.</summary>
+    /// <summary>Imports users and permissions in batched controller requests. If two entries have the same key, the last wins.</summary>
     private async Task ImportUsersAsync()
     {
         var users = EntriesOf("users")

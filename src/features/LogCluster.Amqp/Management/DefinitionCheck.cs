@@ -8,10 +8,12 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>Dry-runs a definitions import with the import's own checks, to find the entries that would be rejected.</summary>
-/// <param name="host">Null for all virtual hosts, which each entry then names.</param>
+/// <param name="host">The virtual host, or null for all virtual hosts. With null, each entry specifies its own virtual host.</param>
 internal sealed class DefinitionCheck(ApiCall call, string? host)
 {
-    /// <summary>The maximum number of reported rejections. Each costs far more than the few bytes of its entry.</summary>
+    /// <summary>
+    /// The maximum number of reported rejections. The limit is needed because a rejection is far more expensive than its small input entry.
+    /// </summary>
     private const int RefusalsMax = 10_000;
 
     private readonly List<DefinitionRefusal> _refusals = [];

@@ -3,7 +3,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Lists exchanges.</summary>
+/// <summary>Serves the management API calls that list exchanges.</summary>
 internal sealed class ExchangeCalls(ApiCall call)
 {
     public static JsonObject DefinitionOf(AmqpExchange exchange) =>

@@ -92,8 +92,8 @@ internal sealed class HostCalls(ApiCall call)
     }
 
     /// <summary>
-    /// Adds or updates a virtual host for a direct API call. As in RabbitMQ, a user of this API gets all permissions in a virtual host that
-    /// it adds.
+    /// Adds or updates a virtual host for a direct API call. As in RabbitMQ, a RabbitMQ user who creates a virtual host receives full
+    /// permissions in it.
     /// </summary>
     public async Task<ManagementResponse> PutAndGrantAsync(string host)
     {
@@ -106,8 +106,8 @@ internal sealed class HostCalls(ApiCall call)
     }
 
     /// <summary>
-    /// Deletes a virtual host and its contents, with the caller's permissions. It stays listed until it is empty, so a failed call can be
-    /// repeated.
+    /// Deletes a virtual host and its contents, with the caller's permissions. The host stays listed until empty, so a failed call can be
+    /// retried.
     /// </summary>
     public async Task<ManagementResponse> DeleteAsync(string host)
     {
@@ -244,8 +244,8 @@ internal sealed class HostCalls(ApiCall call)
     }
 }
 
-/// <summary>The description and the tags of a virtual host, which have no effect.</summary>
-/// <param name="Tags">With commas between them.</param>
+/// <summary>The description and tags of a virtual host. Both are informational only.</summary>
+/// <param name="Tags">A comma-separated list of tags.</param>
 internal sealed record HostNote(string Host, string Description = "", string Tags = "")
 {
     private const int LengthMax = 1_000;

@@ -11,13 +11,13 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>Installs the definitions and the default user at each node startup, as RabbitMQ does.</summary>
-/// <param name="Definitions">The files, each with the setting and the path that an error names.</param>
-/// <param name="User">Null for none.</param>
+/// <param name="Definitions">The definitions files, each with its setting and path for error messages.</param>
+/// <param name="User">The default user to create, or null.</param>
 public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> Definitions, DefaultUser? User)
 {
     /// <summary>
-    /// Imports the definitions and creates the default user. Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and
-    /// <see cref="IOException"/> while other nodes are missing.
+    /// Imports the definitions and creates the default user. Throws <see cref="BrokerConfigurationException"/> with a one-sentence message,
+    /// or <see cref="IOException"/> while other nodes are unavailable.
     /// </summary>
     internal async Task RunAsync(QueueFrontend frontend)
     {
@@ -115,8 +115,8 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     }
 
     /// <summary>
-    /// Creates the default user with its tags and permissions. The password comes last, so the next start completes what a crash has
-    /// interrupted.
+    /// Creates the default user with its tags and permissions. The password is set last, so the next startup completes a creation
+    /// interrupted by a crash.
     /// </summary>
     private static async Task AddAsync(ApiCall call, DefaultUser user)
     {
@@ -130,10 +130,10 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 }
 
 /// <summary>The first user of a cluster: by default an administrator with all permissions in one virtual host.</summary>
-/// <param name="Origin">The setting that an error names.</param>
+/// <param name="Origin">The setting that configured the user, for error messages.</param>
 public sealed record DefaultUser(string Name, string Password, string VirtualHost, string Origin)
 {
-    /// <summary>Whether no setting names this user, so that the users in the definitions replace it.</summary>
+    /// <summary>Whether this user is implicit rather than configured. Users in the definitions replace an implicit user.</summary>
     public bool IsImplied { get; init; }
 
     public required IReadOnlyList<string> Tags { get; init; }

@@ -8,7 +8,8 @@ using LogCluster.QueueService.Clients;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// An object in the body of a call. Tools send flags and numbers as strings, too. A wrong value throws <see cref="AmqpException"/>.
+/// Reads a JSON object from a request body. Accepts booleans and numbers as strings too, because some tools send them that way. Invalid
+/// values throw <see cref="AmqpException"/>.
 /// </summary>
 internal readonly struct JsonInput(JsonElement element)
 {
@@ -38,7 +39,7 @@ internal readonly struct JsonInput(JsonElement element)
         }
     }
 
-    /// <summary>Throws unless the text fits a short string of AMQP.</summary>
+    /// <summary>Returns the text if it fits an AMQP short string (255 bytes), and throws otherwise.</summary>
     public static string Short(string text) =>
         Encoding.UTF8.GetByteCount(text) <= byte.MaxValue ? text : throw Wrong(Excerpt.Of(text), "at most 255 bytes long");
 
@@ -50,7 +51,7 @@ internal readonly struct JsonInput(JsonElement element)
             : null;
 
     /// <summary>Reads a string property.</summary>
-    /// <param name="fallback">Null if the value is required.</param>
+    /// <param name="fallback">The default value, or null if the property is required.</param>
     public string Text(string name, string? fallback = null) =>
         Find(name) switch
         {
@@ -73,11 +74,11 @@ internal readonly struct JsonInput(JsonElement element)
 
     public FieldTable Table(string name) => Inner(name).ToTable();
 
-    /// <summary>This object as the properties of an exchange.</summary>
+    /// <summary>Converts this object to an exchange declaration request.</summary>
     public ExchangeRequest AsExchange(string name) =>
         new(name, Name("type", "direct"), Flag("durable"), Flag("auto_delete"), Flag("internal"), Table("arguments"));
 
-    /// <summary>This object as the properties of a queue.</summary>
+    /// <summary>Converts this object to a queue declaration request.</summary>
     public QueueRequest AsQueue(string name) => new(name, Flag("durable"), Exclusive: false, Flag("auto_delete"), Table("arguments"));
 
     public List<JsonInput> Items(string name) =>

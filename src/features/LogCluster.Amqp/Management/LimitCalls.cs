@@ -6,7 +6,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Lists and changes the <see cref="AmqpLimits"/> of users or of virtual hosts. Either is called the subject here.</summary>
+/// <summary>Lists and changes the <see cref="AmqpLimits"/> of a subject, which is a user or a virtual host.</summary>
 internal sealed class LimitCalls(ApiCall call, bool isOfUsers)
 {
     private string[] Names => [AmqpLimits.Connections, isOfUsers ? AmqpLimits.Channels : AmqpLimits.Queues];
@@ -20,7 +20,7 @@ internal sealed class LimitCalls(ApiCall call, bool isOfUsers)
         );
 
     /// <summary>Lists the limits that the caller may see.</summary>
-    /// <param name="only">Null for all subjects that the caller may see.</param>
+    /// <param name="only">The user or virtual host to list, or null for all that are visible.</param>
     public List<JsonObject> Visible(string? only) =>
         [
             .. from subject in isOfUsers
@@ -31,7 +31,10 @@ internal sealed class LimitCalls(ApiCall call, bool isOfUsers)
             select new JsonObject { [isOfUsers ? "user" : "vhost"] = subject, ["value"] = values },
         ];
 
-    /// <summary>Authorizes and validates an object of limits by name. Throws <see cref="AmqpException"/>.</summary>
+    /// <summary>
+    /// Authorizes and validates a JSON object that maps limit names to values. Returns the catalog entries to store, or throws
+    /// <see cref="AmqpException"/>.
+    /// </summary>
     public List<CatalogEntry> Plan(string subject, JsonInput limits) =>
         [.. limits.Keys.Select(name => Plan(subject, name, limits.Number<long>(name)))];
 

@@ -7,7 +7,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The routes of RabbitMQ's management API. Thread-safe.</summary>
+/// <summary>Routes RabbitMQ management API requests to their handlers. Thread-safe.</summary>
 internal static class ManagementApi
 {
     /// <summary>Routes and serves one management API request.</summary>

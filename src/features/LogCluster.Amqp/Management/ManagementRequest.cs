@@ -9,17 +9,19 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>A RabbitMQ management API request, independent of its transport.</summary>
-/// <param name="Target">The path below <c>/api/</c> with its query, still escaped, because names have slashes.</param>
+/// <param name="Target">
+/// The path below <c>/api/</c> and the query string. It remains percent-encoded, because names may contain slashes.
+/// </param>
 public sealed record ManagementRequest(Caller Caller, string Method, string Target)
 {
     /// <summary>
-    /// Receives the body. It is called at most once, and only when the caller has the permissions that can be checked without it.
+    /// Reads the request body. Invoked at most once, after the permission checks that do not depend on the body have passed.
     /// </summary>
     public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
 
     /// <summary>
-    /// Sends the next part of a response with status 200, and fails if the client has disconnected. The call's result then contains the
-    /// rest of the body; if that is an error, the transport aborts the response. Null if the transport cannot stream.
+    /// Streams the next part of a 200 response; null if the transport cannot stream. Fails if the client has disconnected. The API call's
+    /// result supplies the rest of the body. If that result is an error, the transport aborts the response.
     /// </summary>
     public Func<ReadOnlyMemory<byte>, Task>? SendPartAsync { get; init; }
 
@@ -29,7 +31,7 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     /// <summary>The AMQP listeners of this node.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Listeners { get; init; } = [];
 
-    /// <summary>The segments of the target's path, without escapes.</summary>
+    /// <summary>The percent-decoded segments of the request path.</summary>
     public string[] Path => [.. Target.Split('?')[0].TrimEnd('/').Split('/').Select(Uri.UnescapeDataString)];
 }
 
@@ -48,8 +50,8 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
     public static ManagementResponse Error(int status, string error, string reason) =>
         Of(new JsonObject { ["error"] = error, ["reason"] = reason }, status);
 
-    /// <summary>The outcome of a health check.</summary>
-    /// <param name="reason">Null if it has passed.</param>
+    /// <summary>Builds the response to a health check.</summary>
+    /// <param name="reason">The failure reason, or null if the check passed.</param>
     public static ManagementResponse OfCheck(string? reason) =>
         reason is null ? Of(new JsonObject { ["status"] = "ok" }) : Of(new JsonObject { ["status"] = "failed", ["reason"] = reason }, 503);
 

@@ -7,7 +7,7 @@ using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Publishes and gets messages.</summary>
+/// <summary>Serves the management API calls that publish and get messages.</summary>
 internal sealed class MessageCalls(ApiCall call)
 {
     /// <summary>The response size after which no further message is added.</summary>

@@ -8,7 +8,7 @@ using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Streams the JSON array of a get in parts, so that its memory does not grow with the size of a message.</summary>
+/// <summary>Streams the JSON response to a get-messages request in parts, so that memory use is independent of message size.</summary>
 internal sealed class MessageRows : IDisposable
 {
     /// <summary>
@@ -18,7 +18,9 @@ internal sealed class MessageRows : IDisposable
 
     private const int PartBytesMin = 32 << 10;
 
-    /// <summary>The limit of a response that cannot be streamed. The transport copies it several times.</summary>
+    /// <summary>
+    /// The maximum size in bytes of a response that cannot be streamed. The transport copies such a response several times.
+    /// </summary>
     private const int BufferedBytesMax = 1 << 20;
 
     private readonly ArrayBufferWriter<byte> _part = new();
@@ -28,7 +30,7 @@ internal sealed class MessageRows : IDisposable
     private readonly bool _allowsText;
 
     /// <summary>Starts the JSON array for a request.</summary>
-    /// <param name="shownBytesMax">Truncates each payload.</param>
+    /// <param name="shownBytesMax">The length in bytes to which each payload is truncated.</param>
     /// <param name="allowsText">Whether a payload that is valid UTF-8 appears as text instead of Base64.</param>
     public MessageRows(ManagementRequest request, uint shownBytesMax, bool allowsText)
     {
@@ -57,7 +59,7 @@ internal sealed class MessageRows : IDisposable
         _json.WriteEndObject();
     }
 
-    /// <summary>Sends all that was written, if the transport can stream. Otherwise throws if the response is too large.</summary>
+    /// <summary>Sends the buffered JSON if the transport can stream. Otherwise throws if the response is too large.</summary>
     public async Task FlushAsync()
     {
         if (_request.SendPartAsync is not { } send)

@@ -36,7 +36,7 @@ internal sealed class NodeCalls(ApiCall call)
         return call.One(new() { ["memory"] = memory });
     }
 
-    /// <summary>RabbitMQ's oldest health check, which may name another node.</summary>
+    /// <summary>Serves RabbitMQ's legacy node health check for the named node, which may be remote.</summary>
     public ManagementResponse Check(string name) =>
         Find(name) is { } broker
             ? ManagementResponse.OfCheck(broker.IsFenced ? "The node is not running." : null)

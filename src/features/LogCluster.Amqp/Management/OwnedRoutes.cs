@@ -4,8 +4,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Lists stopped routes for <c>health</c>, and routes that depend on a user's grants, to preview that user's deletion. This call is a
-/// LogCluster extension.
+/// Lists stopped routes for <c>health</c>. Also lists the routes that depend on a user's permissions, to preview deleting that user. These
+/// calls are LogCluster extensions.
 /// </summary>
 internal sealed class OwnedRoutes(ApiCall call)
 {

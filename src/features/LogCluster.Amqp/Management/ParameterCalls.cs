@@ -6,7 +6,9 @@ using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Global parameters, and the runtime parameters in which RabbitMQ exports operator policies and virtual host limits.</summary>
+/// <summary>
+/// Serves the calls for global and runtime parameters. RabbitMQ exports operator policies and virtual host limits as runtime parameters.
+/// </summary>
 internal sealed class ParameterCalls(ApiCall call)
 {
     private const string OperatorPolicy = "operator_policy";
@@ -20,11 +22,13 @@ internal sealed class ParameterCalls(ApiCall call)
 
     public IEnumerable<JsonObject> Global => StoredGlobal.Append(new ClusterCalls(call).Id);
 
-    /// <summary>Returns whether an import stores a global parameter. RabbitMQ maintains some for itself.</summary>
+    /// <summary>Returns whether an import stores a global parameter. RabbitMQ's internal parameters are skipped.</summary>
     public static bool IsImported(JsonInput entry) =>
         entry.Name("name") is not (ClusterCalls.IdParameter or "imported_definition_hash_value");
 
-    /// <summary>Authorizes and validates a global parameter whose value is in a field of the object.</summary>
+    /// <summary>
+    /// Authorizes and validates a global parameter, reading its value from the given JSON field. Returns the catalog entry to store.
+    /// </summary>
     public CatalogEntry PlanGlobal(string name, JsonInput json, string field = "value")
     {
         call.RequireOnCluster("global parameters", AclOperation.AlterConfigs);

@@ -80,8 +80,9 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
     }
 
     /// <summary>
-    /// Fails closed after a rejected permission, which may have been meant to narrow the previous one. Removing a topic permission would
-    /// allow every key, so it denies them instead. Returns a clause to append to the error; empty if nothing changed.
+    /// Revokes access after a permission entry is rejected, because the entry may have been meant to narrow that access. A topic permission
+    /// is set to deny all keys, because removing it would allow all keys. Returns a clause to append to the error; empty if nothing
+    /// changed.
     /// </summary>
     public async Task<string> RevokeAsync(string host, string user, JsonInput json)
     {

@@ -42,8 +42,10 @@ internal sealed class QueueCalls(ApiCall call)
         return call.One(row);
     }
 
-    /// <summary>The health check for queues without a leader. It covers the durable queues that the caller sees, of either type.</summary>
-    /// <param name="scope">The rest of its path, with a virtual host and a pattern for names.</param>
+    /// <summary>
+    /// Serves the health check for leaderless queues. It covers all durable classic and quorum queues visible to the caller.
+    /// </summary>
+    /// <param name="scope">The remaining path segments, which specify a virtual host and a name pattern.</param>
     public async Task<ManagementResponse> CheckLeadersAsync(string[] scope)
     {
         var pattern = scope is [.., "pattern", var text] ? new NamePattern(text) : null;
@@ -86,7 +88,9 @@ internal sealed class QueueCalls(ApiCall call)
         });
     }
 
-    /// <summary>Merges both policies: the lower of two limits applies, and otherwise the operator policy.</summary>
+    /// <summary>
+    /// Merges a queue's policy and operator policy. For numeric limits the lower value wins; for other keys the operator policy wins.
+    /// </summary>
     private static FieldTable EffectivePolicyOf(AmqpQueue queue) =>
         FieldTable.Of(
             new[] { queue.OperatorPolicy, queue.Policy }

@@ -39,7 +39,7 @@ internal sealed class UserCalls(ApiCall call)
     }
 
     /// <summary>
-    /// Builds the JSON row of a user. The hash helps to guess the password, so only callers who may change that password receive it.
+    /// Builds the JSON row of a user. The password hash enables offline guessing, so only callers who may change that password receive it.
     /// </summary>
     public JsonObject RowOf(string user)
     {
@@ -79,7 +79,7 @@ internal sealed class UserCalls(ApiCall call)
         return ManagementResponse.Stored(isNew);
     }
 
-    /// <summary>Sets many users in few requests. Each may occur once.</summary>
+    /// <summary>Creates or updates users in batched requests. Each user may appear only once.</summary>
     public async Task PutAllAsync(List<(string User, JsonInput Json)> users) => await Users.SetPasswordsAsync(await PrepareAsync(users));
 
     /// <summary>
@@ -138,7 +138,7 @@ internal sealed class UserCalls(ApiCall call)
         return passwords;
     }
 
-    /// <summary>Deletes users, after checking the permission for all of them.</summary>
+    /// <summary>Deletes users, after verifying that the caller may change every one of them.</summary>
     public async Task<ManagementResponse> DeleteAsync(List<string> users)
     {
         users.ForEach(Users.RequireChange);

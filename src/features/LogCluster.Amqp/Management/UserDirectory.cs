@@ -14,8 +14,8 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Reads users and changes their credentials for one API call. The administrator tag need not grant any Kafka permission, so the node
-/// makes each change in its own name, after <see cref="RequireChange(string)"/>. A change completes when this node has applied it.
+/// Reads users and changes their credentials for one API call. Administrators may lack Kafka permissions, so changes use the node's own
+/// principal once <see cref="RequireChange(string)"/> has authorized them. A change completes when this node has applied it.
 /// </summary>
 internal sealed class UserDirectory(ApiCall call)
 {
@@ -30,7 +30,9 @@ internal sealed class UserDirectory(ApiCall call)
             ? "enforcing permissions requires authorizer.class.name, without allow.everyone.if.no.acl.found"
         : Image.FindObstacle(ReleaseLevel.V011);
 
-    /// <summary>The users in the metadata. A restore without the backup key leaves them without passwords.</summary>
+    /// <summary>
+    /// The names of all users in the metadata, including users left without passwords by a restore without the backup key.
+    /// </summary>
     public IEnumerable<string> Names =>
         Image.Credentials.Users.Keys.Union(call.Catalog.All(CatalogKind.User).Select(entry => entry.Key.User), StringComparer.Ordinal);
 
@@ -50,7 +52,9 @@ internal sealed class UserDirectory(ApiCall call)
     /// <summary>Returns whether the user was created by this API, or has been given tags or permissions.</summary>
     public bool IsRabbitUser(string user) => Catalog.HasUser(user);
 
-    /// <summary>Returns the entry that makes a user a RabbitMQ user. It accompanies each of its other entries.</summary>
+    /// <summary>
+    /// Returns the catalog entry that marks a user as a RabbitMQ user. Store this entry with every other entry for the user.
+    /// </summary>
     public CatalogEntry EntryOf(string user) => Catalog.Find(new(CatalogKind.User, user)) ?? new(new(CatalogKind.User, user));
 
     /// <inheritdoc cref="CredentialsImage.RabbitHashOf"/>
@@ -253,5 +257,7 @@ internal sealed class UserDirectory(ApiCall call)
 }
 
 /// <summary>A password to set for a user.</summary>
-/// <param name="Clear">Null if only the hash is known. SCRAM then gets a random secret.</param>
+/// <param name="Clear">
+/// The cleartext password, or null if only the hash is known. With null, the SCRAM credentials use a random secret.
+/// </param>
 internal readonly record struct NewPassword(string User, byte[] Hash, string? Clear);

@@ -14,7 +14,7 @@ internal sealed class AmqpFraming : Framing
     public const int FrameBytesMax = 131_072;
     public const int FrameBytesMin = 4_096;
 
-    /// <summary>The bytes of a frame around its payload.</summary>
+    /// <summary>The size in bytes of a frame's header and end marker.</summary>
     public const int OverheadBytes = 8;
 
     public const byte End = 0xCE;
@@ -31,7 +31,9 @@ internal sealed class AmqpFraming : Framing
     /// <summary>Does nothing, because <see cref="FrameWriter"/> has already completed each frame.</summary>
     public override void Complete(WireWriter frame) { }
 
-    /// <summary>Splits a received frame. Like RabbitMQ, it applies the agreed size to the payload alone.</summary>
+    /// <summary>
+    /// Splits a received frame into type, channel and payload. As in RabbitMQ, the negotiated size limit applies only to the payload.
+    /// </summary>
     public static (FrameType Type, ushort Channel, ReadOnlyMemory<byte> Payload) Open(ReadOnlyMemory<byte> frame, int bytesMax)
     {
         var fields = new FieldReader(frame);

@@ -3,8 +3,8 @@ using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Wire;
 
-/// <summary>A decoded method of a client. The parameters of each kind are its fields, in the order of the wire.</summary>
-/// <param name="NoWait">The client wants no response.</param>
+/// <summary>A decoded AMQP method received from a client. Each subtype declares the method's fields in wire order.</summary>
+/// <param name="NoWait">Whether the client requests no response.</param>
 internal record ClientMethod(bool NoWait = false)
 {
     public MethodId Id { get; private set; }
@@ -16,7 +16,9 @@ internal record ClientMethod(bool NoWait = false)
 
     public MethodId ResponseId => Id == MethodId.ExchangeUnbind ? MethodId.ExchangeUnbindOk : Id + 1;
 
-    /// <summary>Decodes the payload of a frame, and keeps none of its memory. Throws <see cref="AmqpException"/>.</summary>
+    /// <summary>
+    /// Decodes a method from a frame payload. The result does not reference the payload's memory. Throws <see cref="AmqpException"/>.
+    /// </summary>
     public static ClientMethod Read(ushort channel, ReadOnlyMemory<byte> payload)
     {
         var reader = new FieldReader(payload);
@@ -41,7 +43,9 @@ internal record ClientMethod(bool NoWait = false)
         }
     }
 
-    /// <summary>Whether a method begins with a reserved field. The number of a request ends in 0, and that of its response in 1.</summary>
+    /// <summary>
+    /// Returns whether a method begins with the reserved ticket field. Request method ids end in 0, and response ids end in 1.
+    /// </summary>
     private static bool HasTicket(MethodId id) =>
         id is MethodId.BasicConsume or MethodId.BasicPublish or MethodId.BasicGet
         || (id is >= MethodId.ExchangeDeclare and <= MethodId.QueueUnbind && (ushort)id % 10 == 0);
@@ -145,7 +149,7 @@ internal record ClientMethod(bool NoWait = false)
 
     public sealed record Publish(string Exchange, string Key, bool Mandatory, bool Immediate) : ClientMethod
     {
-        /// <summary>The size that its content header has announced.</summary>
+        /// <summary>The body size in bytes, as declared in the content header.</summary>
         public ulong BodyBytes { get; set; }
 
         /// <summary>The message, set when its content has arrived. An oversized body is omitted.</summary>
@@ -154,7 +158,7 @@ internal record ClientMethod(bool NoWait = false)
 
     public sealed record Get(string Queue, bool NoAck) : ClientMethod;
 
-    /// <summary>basic.ack, basic.nack or basic.reject.</summary>
+    /// <summary>A method that settles deliveries: basic.ack, basic.nack or basic.reject.</summary>
     public sealed record Settle(ulong Tag, bool Multiple, bool Requeue) : ClientMethod;
 
     public sealed record Recover(bool Requeue, bool NoWait) : ClientMethod(NoWait);

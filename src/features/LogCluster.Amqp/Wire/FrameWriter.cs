@@ -26,7 +26,7 @@ internal readonly struct FrameWriter
     public static FrameWriter Method(WireWriter buffer, ushort channel, MethodId id) =>
         new FrameWriter(buffer, FrameType.Method, channel).Long((int)id);
 
-    /// <summary>Writes the close of a channel, or with channel 0 of the connection.</summary>
+    /// <summary>Writes a channel.close frame, or connection.close for channel 0.</summary>
     public static void Close(WireWriter buffer, ushort channel, AmqpException reason) =>
         Method(buffer, channel, channel == 0 ? MethodId.ConnectionClose : MethodId.ChannelClose)
             .Short((int)reason.Code)
@@ -75,7 +75,7 @@ internal readonly struct FrameWriter
         _buffer.WriteRaw([AmqpFraming.End]);
     }
 
-    /// <summary>Ends a method, and adds the frames of its content.</summary>
+    /// <summary>Completes the method frame, and appends the message's content header and body frames.</summary>
     public void EndWith(AmqpMessage message, int frameBytesMax)
     {
         End();

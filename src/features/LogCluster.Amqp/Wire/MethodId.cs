@@ -2,7 +2,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Wire;
 
-/// <summary>The methods of AMQP 0-9-1 with RabbitMQ's extensions: the class in the upper half, as on the wire.</summary>
+/// <summary>The method ids of AMQP 0-9-1 and RabbitMQ's extensions. As on the wire, the upper 16 bits contain the class id.</summary>
 internal enum MethodId
 {
     None = 0,

@@ -9,7 +9,7 @@ namespace LogCluster.Amqp10.Connections;
 /// <summary>An AMQP 1.0 connection after its handshake (section 2.4). It dispatches frames to their sessions.</summary>
 internal sealed class Amqp10Connection : QueueConnection
 {
-    /// <summary>The sessions that the client has not ended, by its channels.</summary>
+    /// <summary>The sessions that the client has not ended, keyed by the client's channel number.</summary>
     private readonly Dictionary<ushort, Session> _byChannel = [];
 
     /// <summary>The sessions that either side still uses.</summary>
@@ -20,7 +20,8 @@ internal sealed class Amqp10Connection : QueueConnection
     private readonly TaskCompletionSource _sessionsClosed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>
-    /// The memory of handled requests. It is not released while the output is full, which stops a client that never reads.
+    /// The bytes still charged for handled requests. They stay charged while the output buffer is full, which blocks clients that never
+    /// read.
     /// </summary>
     private int _requestBytes;
     private long _withheldBytes;

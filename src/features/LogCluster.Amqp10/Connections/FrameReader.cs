@@ -8,7 +8,7 @@ namespace LogCluster.Amqp10.Connections;
 /// Validates the frames of an open connection and assembles multi-frame deliveries. It runs on the receive loop, which it blocks only when
 /// the user's transfer memory is exhausted.
 /// </summary>
-/// <param name="post">Takes each frame, with its memory.</param>
+/// <param name="post">Receives each frame, and takes ownership of its memory.</param>
 internal sealed class FrameReader(Amqp10Connection connection, Action<ClientFrame> post) : IFrameReader
 {
     private readonly Dictionary<(ushort Channel, uint Handle), IncomingDelivery> _incomplete = [];
@@ -83,13 +83,13 @@ internal sealed class FrameReader(Amqp10Connection connection, Action<ClientFram
     }
 }
 
-/// <summary>A frame on its way from the receive loop to the strand.</summary>
+/// <summary>A received frame, passed from the receive loop to the connection's strand for processing.</summary>
 /// <param name="Performative">A copy of the performative; absent for a transfer.</param>
 internal sealed record ClientFrame(ushort Channel, TypedValue Performative)
 {
     public int MemoryBytes => Performative.Encoded.Length + 128;
 
-    /// <summary>The link of a transfer.</summary>
+    /// <summary>The handle of the link to which a transfer frame belongs.</summary>
     public uint Handle { get; set; }
 
     /// <summary>The delivery that a transfer completes or aborts.</summary>

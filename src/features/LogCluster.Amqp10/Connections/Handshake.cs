@@ -8,25 +8,27 @@ using LogCluster.Rules;
 namespace LogCluster.Amqp10.Connections;
 
 /// <summary>
-/// Takes a client through the protocol headers, SASL (section 5.3) and open. A listener without users also accepts clients that skip SASL.
-/// It runs on the receive loop, and any unexpected frame ends the connection with an <see cref="IOException"/>.
+/// Performs the connection handshake: protocol headers, SASL (section 5.3) and open. A listener without users also accepts clients that
+/// skip SASL. It runs on the receive loop, and any unexpected frame ends the connection with an <see cref="IOException"/>.
 /// </summary>
 internal sealed class Handshake(ClientLogin login) : IHandshake
 {
     private const string VirtualHostPrefix = "vhost:";
 
-    /// <summary>The advertised idle timeout. The broker tolerates four times as much, like an AMQP 0-9-1 connection by default.</summary>
+    /// <summary>
+    /// The advertised idle timeout. The broker enforces four times this value, which matches the default for AMQP 0-9-1 connections.
+    /// </summary>
     private const int IdleTimeoutMs = 30_000;
     private const int IdleTimeoutMsMin = 100;
 
-    /// <summary>The next performative; <see cref="Descriptor.None"/> for a protocol header.</summary>
+    /// <summary>The next expected performative; <see cref="Descriptor.None"/> if a protocol header is expected.</summary>
     private Descriptor _expected;
     private string? _mechanism;
     private FieldTable _clientProperties;
 
     /// <summary>
-    /// Rejects a connection with an open and a close. RabbitMQ's .NET client hangs unless the socket closes without them, as it does with
-    /// RabbitMQ. That client sends only one property: its container id as connection_name.
+    /// Rejects a connection by writing open and close frames. Writes nothing for RabbitMQ's .NET client, which hangs unless the socket
+    /// simply closes, as with RabbitMQ. That client is recognized by its only property: a connection_name equal to its container id.
     /// </summary>
     public static void WriteRejection(WireWriter output, ClientLogin login, FieldTable clientProperties, AmqpException? reason)
     {

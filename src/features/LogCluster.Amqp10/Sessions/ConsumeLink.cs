@@ -15,7 +15,7 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
 
     private readonly LinkConsumer _consumer;
 
-    /// <summary>The subscription, once the link consumes from it.</summary>
+    /// <summary>The subscription from which the link consumes; null until consumption starts.</summary>
     private Subscription? _subscription;
 
     public ConsumeLink(Session session, Attach attach)
@@ -54,7 +54,10 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
 
     public override void OnSent(uint id, ulong tag) => Session.Unsettled.Add(id, this, tag);
 
-    /// <summary>Applies an outcome (section 3.4). Without one, the source's default outcome applies, or else released.</summary>
+    /// <summary>
+    /// Settles a delivery with the client's outcome (section 3.4). A missing outcome falls back to the source's default outcome, and then
+    /// to <c>released</c>.
+    /// </summary>
     public void Settle(ulong tag, TypedValue state, ClientTransaction? transaction)
     {
         var outcome = UnsettledTransfers.IsOutcome(state) ? state : Request.Source.DefaultOutcome;

@@ -11,7 +11,10 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
 
     private readonly HashSet<long> _declared = [];
 
-    /// <summary>Qpid JMS 2.10 reports the standard condition as a transaction in doubt, and any other condition as a rollback.</summary>
+    /// <summary>
+    /// The error condition that reports a rollback to this client. Qpid JMS 2.10 reports the standard condition as a transaction in doubt,
+    /// and any other condition as a rollback.
+    /// </summary>
     private string RollbackCondition =>
         Connection.Parameters.ClientProperties.Find("product")?.Text == "QpidJMS"
             ? "amqp:precondition-failed"
@@ -51,7 +54,10 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
         WriteOutcome(deliveryId, deliveryId, Descriptor.Accepted);
     }
 
-    /// <summary>A client whose source lacks the rejected outcome learns of an error only through a detach.</summary>
+    /// <summary>
+    /// Returns whether an error must detach the link. Detaching is the only way to notify a client whose source lacks the <c>rejected</c>
+    /// outcome.
+    /// </summary>
     protected override bool EndsLink(AmqpException error) =>
         Request.Source.Outcomes is { IsNull: false } outcomes && !outcomes.Contains("amqp:rejected:list");
 
@@ -85,7 +91,9 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
 }
 
 /// <summary>The open transactions of a connection, which all its sessions may use.</summary>
-/// <param name="lastId">Must differ between connections, so that an id from before a reconnect is unknown.</param>
+/// <param name="lastId">
+/// The starting point for transaction ids. Must differ between connections, so that ids issued before a reconnect are not recognized.
+/// </param>
 internal sealed class OpenTransactions(long lastId)
 {
     private readonly Dictionary<long, ClientTransaction> _byId = [];

@@ -21,7 +21,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
 
     protected override int UnsettledCount => _waiting.Count;
 
-    /// <summary>The limit for credit and unfinished deliveries together.</summary>
+    /// <summary>The maximum sum of link credit and deliveries in progress.</summary>
     protected abstract int Window { get; }
 
     /// <summary>Takes ownership of a complete or aborted delivery.</summary>
@@ -58,7 +58,9 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
         _mustEcho = false;
     }
 
-    /// <summary>Processes a message, whose body is valid until the call completes. An <see cref="AmqpException"/> rejects it.</summary>
+    /// <summary>
+    /// Processes a message. The body is valid until the call completes. Throw <see cref="AmqpException"/> to reject the message.
+    /// </summary>
     protected abstract ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body);
 
     /// <summary>Returns whether an error concerns the link's target, so that later messages would fail as well.</summary>
@@ -120,7 +122,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
         Touch();
     }
 
-    /// <summary>Rejects a message. A pre-settled one has no outcome, so only a detach can tell the client.</summary>
+    /// <summary>Rejects a message. A pre-settled message has no outcome, so the link is detached to notify the client.</summary>
     private void Reject(Transfer transfer, AmqpException error)
     {
         if (transfer is { IsSettled: false, DeliveryId: { } id } && !error.IsOfNode())

@@ -21,7 +21,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     public Attach Request => attach;
 
-    /// <summary>The handle in the broker's frames.</summary>
+    /// <summary>The handle that identifies this link in frames that the broker sends.</summary>
     public ushort Handle { get; } = session.Handles.Take();
 
     public bool IsClosing => _closing.Task.IsCompleted;
@@ -48,7 +48,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
             Unsettled = UnsettledCount,
         };
 
-    /// <summary>The link's end in the queue service; null for a management link.</summary>
+    /// <summary>The link's endpoint in the queue service; null for a management link.</summary>
     public virtual LinkEndpoint? Endpoint => null;
 
     public bool IsOpen => IsAttached && !IsClosing;
@@ -60,7 +60,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     /// <summary>The address of the broker's terminus; null for an anonymous link.</summary>
     protected string? Address { get; set; } = attach.Node.Address;
 
-    /// <summary>The broker's terminus, with which it responds to the attach.</summary>
+    /// <summary>The broker's terminus, which is returned in the attach response.</summary>
     protected Terminus Node { get; set; } = attach.Node;
 
     /// <summary>Whether the client has closed the link, rather than only detached it.</summary>
@@ -80,7 +80,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     private bool IsAttached { get; set; }
 
-    /// <summary>Runs the link from its attach to its detach.</summary>
+    /// <summary>Starts the background task that runs the link from attach to detach.</summary>
     public void Start() => _ = Connection.GuardAsync(RunAsync, then: OnClosed);
 
     public void Touch() => session.Touch(this);

@@ -29,7 +29,10 @@ internal sealed class RequestLink(Session session, Attach attach) : IncomingLink
         });
     }
 
-    /// <summary>Waits for credit. Meanwhile the response is charged to the user, since each link pair may hold one.</summary>
+    /// <summary>
+    /// Sends a response once the client grants credit. The waiting response counts against the user's limits, because every link pair may
+    /// buffer one.
+    /// </summary>
     private async Task SendLaterAsync(ResponseLink responses, byte[] response)
     {
         const int BytesPerObject = 1_000;

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Amqp10.Sessions;
 
-/// <summary>Allocates channel numbers or link handles. It reuses released ones, so they stay within the client's limit.</summary>
+/// <summary>Allocates channel numbers or link handles. Released numbers are reused, to stay within the client's limit.</summary>
 internal sealed class NumberPool
 {
     private readonly Stack<ushort> _released = new();

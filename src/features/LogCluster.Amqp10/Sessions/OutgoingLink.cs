@@ -9,10 +9,10 @@ internal abstract class OutgoingLink(Session session, Attach attach) : Link(sess
     private bool _mustEcho;
     private bool _mustDrain;
 
-    /// <summary>The running drain, and whether the client has sent another flow since it began.</summary>
+    /// <summary>The drain operation in progress, and whether the client has sent another flow frame since the drain began.</summary>
     private (Task? Task, bool IsStale) _drain;
 
-    /// <summary>The deliveries that wait for the session window. A flow must not overtake them.</summary>
+    /// <summary>The number of deliveries waiting for the session window. A flow frame must not overtake them.</summary>
     public int WithheldCount { get; set; }
 
     /// <summary>Whether further deliveries would only accumulate in memory.</summary>
@@ -43,7 +43,7 @@ internal abstract class OutgoingLink(Session session, Attach attach) : Link(sess
         _mustEcho = _mustDrain = false;
     }
 
-    /// <summary>Records the delivery id that an unsettled delivery got with its first frame.</summary>
+    /// <summary>Records the delivery id assigned to an unsettled delivery when its first frame is sent.</summary>
     public virtual void OnSent(uint id, ulong tag) { }
 
     /// <summary>Completes when all available messages have been sent, as far as the credit allows.</summary>

@@ -5,7 +5,7 @@ using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp10.Sessions;
 
-/// <summary>A link that publishes to its target or, if it is anonymous, to the address in each message.</summary>
+/// <summary>A link that publishes to its target address. An anonymous link publishes to the address in each message instead.</summary>
 internal sealed class PublishLink : IncomingLink, IPublisherOwner
 {
     private readonly LinkPublisher _publisher;

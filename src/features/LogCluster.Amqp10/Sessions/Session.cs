@@ -10,7 +10,7 @@ namespace LogCluster.Amqp10.Sessions;
 /// A session (section 2.5): it dispatches frames to its links, and counts transfers. The incoming window is always reopened, because link
 /// credit applies the backpressure. After an error it discards frames until the client's end.
 /// </summary>
-/// <param name="channel">The channel of the broker's frames.</param>
+/// <param name="channel">The channel number for frames that the broker sends.</param>
 /// <param name="touch">Schedules a flush at the end of the turn.</param>
 internal sealed class Session(QueueConnection connection, ushort channel, Begin begin, Action<Session> touch)
 {
@@ -18,13 +18,15 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     private const uint OutgoingWindow = int.MaxValue;
     private const int LinksMax = 1 << 14;
 
-    /// <summary>The bytes of an attach frame that count as one more object, including the strings decoded from them.</summary>
+    /// <summary>
+    /// The number of attach frame bytes charged as one extra object. The ratio allows for the strings decoded from those bytes.
+    /// </summary>
     private const int AttachBytesPerObject = 500;
 
-    /// <summary>How long a closed window may hold memory that other deliveries wait for, beyond one frame.</summary>
+    /// <summary>How long a session with a closed window may withhold more than one frame while other deliveries wait for memory.</summary>
     private const int BlockedMsMax = 120_000;
 
-    /// <summary>The links that the client has not detached, by its handles.</summary>
+    /// <summary>The links that the client has not detached, keyed by the client's handle.</summary>
     private readonly Dictionary<uint, Link> _byHandle = [];
 
     /// <summary>The links that either side still uses.</summary>

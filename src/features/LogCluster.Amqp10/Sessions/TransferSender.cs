@@ -23,7 +23,7 @@ internal sealed class TransferSender(Session session, uint initialWindow)
 
     public long WithheldBytes { get; private set; }
 
-    /// <summary>The monotonic time since which the first withheld delivery has been first.</summary>
+    /// <summary>The monotonic time when the oldest withheld delivery reached the head of the queue.</summary>
     public long BlockedSinceMs { get; private set; }
 
     /// <summary>Sends a delivery, and withholds the frames that exceed the client's window.</summary>
@@ -50,7 +50,7 @@ internal sealed class TransferSender(Session session, uint initialWindow)
             Remove(first);
     }
 
-    /// <summary>Discards the withheld deliveries of a closing link. Its detach aborts one that is partly sent.</summary>
+    /// <summary>Discards the withheld deliveries of a closing link. The link's detach frame aborts any partially sent delivery.</summary>
     public void Drop(OutgoingLink link)
     {
         for (var next = _withheld.First; next is { } node && link.WithheldCount > 0; )

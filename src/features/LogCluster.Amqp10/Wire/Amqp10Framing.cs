@@ -43,7 +43,7 @@ internal sealed class Amqp10Framing : Framing
     public override int BodyBytesOf(ReadOnlySpan<byte> header) =>
         BinaryPrimitives.ReadInt32BigEndian(header) is >= FixedHeaderBytes and <= FrameBytesMax and var size ? size - FixedHeaderBytes : 0;
 
-    /// <summary>Does nothing, because each <see cref="OutgoingFrame"/> has its size already.</summary>
+    /// <summary>Does nothing, because <see cref="OutgoingFrame"/> has already written the frame size.</summary>
     public override void Complete(WireWriter frame) { }
 }
 

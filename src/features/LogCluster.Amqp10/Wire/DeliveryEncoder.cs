@@ -11,7 +11,7 @@ internal static class DeliveryEncoder
     private const string RoutingKey = "x-routing-key";
     private const string DeathsKey = "x-opt-deaths";
 
-    /// <summary>Writes everything that precedes the message body, and returns what follows it.</summary>
+    /// <summary>Writes the sections that precede the message body, and returns the bytes to send after the body.</summary>
     public static ReadOnlyMemory<byte> WritePrefix(ValueWriter writer, AmqpMessage message, DeliveryHistory history)
     {
         var sections = message.Properties.ToSections(message.Body);

@@ -6,7 +6,7 @@ namespace LogCluster.Amqp10.Wire;
 /// <summary>Creates and encodes the error conditions of sections 2.8.15 to 2.8.18.</summary>
 internal static class Errors
 {
-    /// <summary>The longest description, with which an error still fits the smallest frame.</summary>
+    /// <summary>The maximum size of an error description in bytes, so that the error fits the minimum frame size.</summary>
     private const int DescriptionBytesMax = 380;
 
     public static AmqpException Of(string condition, string description) =>
@@ -26,13 +26,15 @@ internal static class Errors
 
     public static AmqpException Unsupported(string feature) => new(ReplyCode.NotImplemented, $"this broker does not support {feature}");
 
-    /// <summary>Returns whether an error is the node's fault. It then closes the connection, because clients restore no links.</summary>
+    /// <summary>
+    /// Returns whether an error is a node failure. Such errors close the whole connection, because clients do not recover individual links.
+    /// </summary>
     public static bool IsOfNode(this AmqpException error) => error.Code is ReplyCode.InternalError or ReplyCode.ConnectionForced;
 
-    /// <summary>Returns whether an end or a close reports an error.</summary>
+    /// <summary>Returns whether an end or close performative contains an error.</summary>
     public static bool IsReportedBy(TypedValue performative) => !performative[0].IsNull;
 
-    /// <summary>Writes an error, or null.</summary>
+    /// <summary>Writes an error field, or an AMQP null if there is no error.</summary>
     public static ValueWriter Error(this ValueWriter writer, AmqpException? error)
     {
         if (error is null)

@@ -14,7 +14,9 @@ internal struct FieldList(TypedValue composite)
         return _items.Next();
     }
 
-    /// <summary>Skips these fields. Their names from the specification only document the call.</summary>
+    /// <summary>
+    /// Skips one field per argument. The arguments are field names from the specification, and serve only as documentation.
+    /// </summary>
     public void Skip(params ReadOnlySpan<string> fields)
     {
         for (var i = 0; i < fields.Length; i++)

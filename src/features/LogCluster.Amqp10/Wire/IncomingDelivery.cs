@@ -17,16 +17,20 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
     /// <summary>The memory charged for each buffer in addition to its size, so that empty deliveries are not free.</summary>
     private const int BufferOverheadBytes = 192;
 
-    /// <summary>The space after an announced body, for a footer.</summary>
+    /// <summary>The bytes reserved for a footer after a body of known size.</summary>
     private const int FooterBytes = 1 << 10;
 
-    /// <summary>The space before a large payload, so that the message head, which includes the footer, fits before the body.</summary>
+    /// <summary>
+    /// The bytes reserved before a large payload, so that the stored message head, including the footer, fits before the body.
+    /// </summary>
     private const int HeadroomBytes = 2 * FooterBytes;
 
-    /// <summary>The size up to which further buffers double, and the most bytes that a join copies in one turn.</summary>
+    /// <summary>
+    /// The size in bytes at which additional buffers stop doubling. Also limits the bytes that <c>JoinAsync</c> copies per turn.
+    /// </summary>
     private static int StepBytes => Knob.Of(Amqp10Framing.FrameBytesMax, min: 64);
 
-    /// <summary>The number of sections up to and including the first body section.</summary>
+    /// <summary>The maximum number of sections up to and including the first body section.</summary>
     private const int LeadingSectionsMax = 6;
 
     private readonly List<Memory<byte>> _buffers = new(capacity: 1);
@@ -34,7 +38,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
     /// <summary>The unused end of the last buffer.</summary>
     private Memory<byte> _free;
 
-    /// <summary>The fields of the first frame, with the flags of the later ones.</summary>
+    /// <summary>The transfer fields of the first frame, merged with the flags of later frames.</summary>
     public Transfer Transfer { get; private set; } = first;
 
     /// <summary>The size of the payload, including bytes that were dropped because it is too large.</summary>
@@ -56,7 +60,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
         Transaction = null;
     }
 
-    /// <summary>Returns the memory that must be admitted before a frame is added; 0 if the frame fits the last buffer.</summary>
+    /// <summary>Returns the bytes to reserve before adding a frame; 0 if the frame fits the last buffer.</summary>
     /// <param name="mayReserve">Whether the delivery may hold memory for its whole announced size.</param>
     public int MemoryBytesFor(Transfer transfer, ReadOnlyMemory<byte> payload, bool mayReserve)
     {
@@ -70,7 +74,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
         return BufferOverheadBytes + Math.Max(missingBytes, expectedBytes);
     }
 
-    /// <summary>Adds a frame, and takes over the memory that was admitted according to <see cref="MemoryBytesFor"/>.</summary>
+    /// <summary>Appends a frame's payload, and takes ownership of the memory reserved according to <see cref="MemoryBytesFor"/>.</summary>
     public void Add(Transfer transfer, ReadOnlySpan<byte> payload, int admittedBytes)
     {
         Transfer = Transfer with

@@ -7,7 +7,10 @@ namespace LogCluster.Amqp10.Wire;
 /// <summary>Converts between sources and JMS subscriptions, as the OASIS AMQP JMS Mapping and Qpid JMS encode them.</summary>
 internal static class JmsSources
 {
-    /// <summary>Reads the filters by their descriptors. Others are rejected, because clients do not notice an ignored filter.</summary>
+    /// <summary>
+    /// Reads the selector and no-local filters, identified by descriptor. Rejects other filters, because clients do not notice when a
+    /// filter is ignored.
+    /// </summary>
     public static (string Selector, bool NoLocal) FiltersOf(Terminus source)
     {
         var (selector, noLocal) = ((string?)null, false);
@@ -25,8 +28,8 @@ internal static class JmsSources
     }
 
     /// <summary>
-    /// Returns the subscription that a link names, without its topic and filters. A link without a source looks up a durable one. A client
-    /// appends a bar and a suffix to the name of a shared subscription, so that its links have different names.
+    /// Returns the subscription that a link identifies, without topic or filters. A link without a source looks up a durable subscription.
+    /// Clients append a vertical bar and a suffix to a shared subscription's name to make link names unique.
     /// </summary>
     public static Subscription SubscriptionOf(Attach attach, string clientId)
     {

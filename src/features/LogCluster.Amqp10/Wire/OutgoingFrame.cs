@@ -3,7 +3,9 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp10.Wire;
 
-/// <summary>Appends one frame to a buffer. The caller writes the <see cref="Fields"/> of its performative, and then ends it.</summary>
+/// <summary>
+/// Appends one frame to a buffer. The caller writes the <see cref="Fields"/> of its performative, and then calls <c>End</c>.
+/// </summary>
 internal readonly struct OutgoingFrame
 {
     private const byte DataOffset = Amqp10Framing.FixedHeaderBytes / sizeof(int);

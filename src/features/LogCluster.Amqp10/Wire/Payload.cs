@@ -2,7 +2,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Amqp10.Wire;
 
-/// <summary>An encoded message in three parts, so that its body is not copied to join them.</summary>
+/// <summary>An encoded message, stored as prefix, body and footer to avoid copying the body.</summary>
 internal readonly record struct Payload(
     ReadOnlyMemory<byte> Prefix,
     ReadOnlyMemory<byte> Body = default,
@@ -11,7 +11,7 @@ internal readonly record struct Payload(
 {
     public int Length => Prefix.Length + Body.Length + Footer.Length;
 
-    /// <summary>Writes the first bytes, and returns the rest.</summary>
+    /// <summary>Writes the first <c>length</c> bytes, and returns the remaining payload.</summary>
     public Payload WriteTo(WireWriter output, int length)
     {
         return new(Write(Prefix), Write(Body), Write(Footer));

@@ -75,7 +75,7 @@ internal readonly struct PerformativeWriter(WireWriter output, ushort channel = 
         frame.End(payloadBytes);
     }
 
-    /// <summary>Writes the state of a range of deliveries or, without a last id, of one delivery.</summary>
+    /// <summary>Writes a disposition frame for a range of deliveries, or for one delivery if <c>last</c> is null.</summary>
     public void WriteDisposition(Role role, uint first, uint? last, bool settled, Outcome state)
     {
         var frame = Start(Descriptor.Disposition);
@@ -132,7 +132,9 @@ internal readonly record struct LinkFlow(uint Handle, uint DeliveryCount, uint C
 
 /// <summary>The outcome of a delivery (sections 3.4 and 4.5).</summary>
 /// <param name="Error">The reason for a rejection outside a transaction.</param>
-/// <param name="TransactionId">The declared transaction or, for another kind, the transaction whose commit applies the outcome.</param>
+/// <param name="TransactionId">
+/// For <c>declared</c>, the new transaction. For other outcomes, the transaction whose commit applies the outcome.
+/// </param>
 internal readonly record struct Outcome(Descriptor Kind, AmqpException? Error = null, long? TransactionId = null)
 {
     public void WriteTo(ValueWriter writer)

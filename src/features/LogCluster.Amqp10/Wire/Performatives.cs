@@ -129,7 +129,7 @@ internal readonly record struct Terminus(TypedValue Value)
 
     public bool Has(string capability) => Value[Value.Descriptor == Descriptor.Source ? 10 : 6].Contains(capability);
 
-    /// <summary>Writes this terminus with another address.</summary>
+    /// <summary>Writes this terminus, replacing its address with the given address.</summary>
     public void WriteTo(ValueWriter writer, string? address)
     {
         writer.List(Value.Descriptor).Text(address);
@@ -139,7 +139,7 @@ internal readonly record struct Terminus(TypedValue Value)
     }
 }
 
-/// <summary>The fields of flow (section 2.7.4) that the broker uses. The link's fields count only with a handle.</summary>
+/// <summary>The fields of flow (section 2.7.4) that the broker uses. The link fields are valid only if a handle is present.</summary>
 internal readonly record struct Flow(
     uint? NextIncomingId,
     uint IncomingWindow,
@@ -208,7 +208,7 @@ internal readonly record struct Disposition(bool IsReceiver, uint First, uint La
     }
 }
 
-/// <summary>A detach (section 2.7.7).</summary>
+/// <summary>The fields of a detach performative (section 2.7.7), which detaches or closes a link.</summary>
 internal readonly record struct Detach(uint Handle, bool Closes, bool HasError)
 {
     /// <summary>Returns the handle without validating the performative.</summary>

@@ -21,8 +21,8 @@ public sealed class BurstLimiter
     /// <summary>How many due messages one exchange may route in its next turn.</summary>
     public int MessagesPerTurn => Math.Max(MessagesMin, BurstMessages / Math.Max(1, Volatile.Read(ref _behindCount)));
 
-    /// <summary>Notes whether a turn has left due messages. An exchange that closes is no longer behind.</summary>
-    /// <param name="wasBehind">Belongs to the exchange, and gets the new value.</param>
+    /// <summary>Records whether an exchange still has due messages after a turn. A closing exchange reports false.</summary>
+    /// <param name="wasBehind">The exchange's own flag, which this method updates.</param>
     public void Note(ref bool wasBehind, bool isBehind)
     {
         if (isBehind != wasBehind)

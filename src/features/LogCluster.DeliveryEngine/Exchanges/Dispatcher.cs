@@ -11,8 +11,8 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// The core of an exchange: it decides where each message of one partition goes next. All its state is in the store, so a commit keeps or
-/// loses a step as a whole. Not thread-safe.
+/// Decides whether to schedule, route, dead-letter or discard each message of one exchange partition. All its state is in the store, so
+/// each step commits atomically. Not thread-safe.
 /// <code>
 /// input               what happens
 /// send                a duplicate is dropped; a message with a delay enters the schedule; any other is routed
@@ -30,7 +30,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// </summary>
 internal sealed class Dispatcher
 {
-    /// <summary>Limits the time until the author of a suspended cron message is checked again.</summary>
+    /// <summary>The maximum interval between permission checks for the author of a suspended cron message.</summary>
     private const long SuspensionMsMax = 3_600_000;
     private const long SuspensionMsMin = 1_000;
 
@@ -41,7 +41,7 @@ internal sealed class Dispatcher
     /// <summary>Maps the hash of each identity in the deduplication window to its <see cref="Sighting"/>.</summary>
     private readonly SortedTree _seen;
 
-    /// <summary>The messages that wait for a change of the routes, under the key (serial, 0).</summary>
+    /// <summary>The unroutable messages, which wait for the bindings to change. Keyed by (serial, 0).</summary>
     private readonly SortedTree _unroutable;
 
     private long _lastAppendMs;
@@ -168,7 +168,8 @@ internal sealed class Dispatcher
     }
 
     /// <summary>
-    /// Reads the headers. Returns null if an invalid one made the record a dead letter; only Apache Kafka appends such records.
+    /// Parses a record's headers into an action. If a header is invalid, dead-letters the record and returns null. Only Apache Kafka
+    /// appends such records.
     /// </summary>
     private ExchangeAction? ActionOf(ExchangeMessage message, long appendedMs)
     {
@@ -241,7 +242,10 @@ internal sealed class Dispatcher
             Route(message);
     }
 
-    /// <summary>Commits or removes the pending messages with the instruction's id. The turn may be too short for all of them.</summary>
+    /// <summary>
+    /// Commits or removes the pending messages with the instruction's id. <c>IsDone</c> is false if the turn filled up before all were
+    /// processed.
+    /// </summary>
     private (bool IsDone, bool HasMatched) ApplyToPending(ExchangeMessage instruction, ExchangeAction action, long appendedMs)
     {
         if (instruction.Id is not { } id)
@@ -378,8 +382,8 @@ internal sealed class Dispatcher
     }
 
     /// <summary>
-    /// Sends a check-back, which asks the producer to commit or roll back a prepared message. Without a dead-letter topic the message
-    /// stays, so a late commit finds it.
+    /// Sends a check-back, which asks the producer to commit or roll back a prepared message. After the last attempt, the message is
+    /// dead-lettered. Without a dead-letter topic, it is retained for a late commit.
     /// </summary>
     private void CheckBack(ExchangeMessage message)
     {
@@ -399,9 +403,10 @@ internal sealed class Dispatcher
 
 /// <summary>The deduplication entry for the last message that a partition accepted with a given identity.</summary>
 /// <param name="DueMs">
-/// The sighting stays for a window beyond this time, because duplicates from other partitions arrive when they are due.
+/// The message's due time. The entry is retained for one deduplication window afterwards, because other partitions relay duplicates only
+/// when due.
 /// </param>
-/// <param name="RelayedFrom">The partition of its append; -1 for this one.</param>
+/// <param name="RelayedFrom">The partition to which the message was first appended; -1 for the local partition.</param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct Sighting(long AppendedMs, long DueMs, int RelayedFrom)
 {
@@ -419,12 +424,12 @@ internal readonly record struct Sighting(long AppendedMs, long DueMs, int Relaye
     }
 }
 
-/// <summary>Takes the messages that leave a <see cref="Dispatcher"/>.</summary>
+/// <summary>Receives the messages that a <see cref="Dispatcher"/> routes or dead-letters.</summary>
 internal interface IOutboxes
 {
     void Add(ExchangeMessage message, params ReadOnlySpan<string> topics);
 
     /// <summary>Dead-letters a message. Returns false if there is no dead-letter topic for it.</summary>
-    /// <param name="topic">Where a redrive will send it.</param>
+    /// <param name="topic">The topic to which a redrive will send the message.</param>
     bool TryDeadLetter(ExchangeMessage message, string topic, string reason);
 }

@@ -13,23 +13,25 @@ using LogCluster.Storage;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// One loaded partition of an exchange. It works in turns, and a turn ends with one commit of its <see cref="LogStore"/>:
+/// One loaded exchange partition. It works in turns, and a turn ends with one commit of its <see cref="LogStore"/>:
 /// <code>
 /// 1. read       new records of the log go to the Dispatcher
 /// 2. fire       due messages leave the schedule, but only up to the time of the last record read: an unread one may cancel them
 /// 3. plan       the Shipper of each Outbox takes a step: it removes the messages that have arrived, and plans the next shipment
 /// 4. commit     the read position, the trees and the planned shipments are stored together
 /// </code>
-/// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
+/// No message is sent before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
 /// <see cref="IOException"/> the exchange must be loaded again. Not thread-safe.
 /// <para>Invariants: the read position only advances, and stays within the log. A shipment has only messages that are in its outbox.</para>
 /// </summary>
 internal sealed class Exchange
 {
-    /// <summary>Limits the search for pending messages among cancelled ones.</summary>
+    /// <summary>The maximum number of schedule entries, including cancelled entries, scanned to list pending messages.</summary>
     private const int ListedEntriesMax = 200_000;
 
-    /// <summary>The table or read size that requires a large turn. Tables and log reads of small messages stay below this size.</summary>
+    /// <summary>
+    /// The table or log read size in bytes at which a turn must hold the <c>LargeTurns</c> lock. Small messages never reach this size.
+    /// </summary>
     private const int LargeBytesMin = 4 << 20;
 
     private static int PendingPageBytes => Knob.Of(128 << 10);
@@ -37,16 +39,16 @@ internal sealed class Exchange
     /// <summary>The partition whose log contains the producers' records, interleaved with the store.</summary>
     private readonly Partition _partition;
 
-    /// <summary>The parts of the node that all exchanges share.</summary>
+    /// <summary>The node services that all exchanges share.</summary>
     private readonly ExchangeServices _services;
 
-    /// <summary>The store, the counts and the settings, which the parts below share.</summary>
+    /// <summary>The store, counters and settings that this exchange's components share.</summary>
     private readonly ExchangeContext _context;
 
-    /// <summary>The messages that wait for a time or a decision.</summary>
+    /// <summary>The delayed messages, and the prepared messages awaiting commit or rollback.</summary>
     private readonly MessageSchedule _schedule;
 
-    /// <summary>The steps that shippers want to take in the next turn.</summary>
+    /// <summary>The shipper operations queued for the next turn.</summary>
     private readonly TurnSteps _steps;
 
     /// <summary>The messages that are due, by target.</summary>
@@ -55,7 +57,7 @@ internal sealed class Exchange
     /// <summary>Moves messages from the log to the schedule and the outboxes.</summary>
     private readonly Dispatcher _dispatcher;
 
-    /// <summary>Copies the ranges of <c>exchange.source</c>; null without that setting.</summary>
+    /// <summary>The reader that copies the offset ranges in <c>exchange.source</c>; null if that setting is absent.</summary>
     private readonly SourceReader? _source;
 
     /// <summary>The exchange's charge against the node's memory budget, excluding shipments.</summary>
@@ -74,7 +76,7 @@ internal sealed class Exchange
     private bool _isAtLargeBatch;
 
     /// <summary>Creates the exchange from a loaded store.</summary>
-    /// <param name="wake">Asks for another turn. Thread-safe.</param>
+    /// <param name="wake">Requests another turn. Must be thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
         _partition = partition;
@@ -108,7 +110,9 @@ internal sealed class Exchange
     /// <summary>Whether the caller must hold <see cref="ExchangeServices.LargeTurns"/> during the next turn.</summary>
     public bool NeedsLargeTurn { get; private set; }
 
-    /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
+    /// <summary>
+    /// The wall-clock time when the next message is due; <see cref="long.MaxValue"/> if the exchange is waiting only for log records.
+    /// </summary>
     public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
 
     /// <summary>Whether messages are in flight to their targets, or remain to be copied from the source.</summary>
@@ -125,8 +129,10 @@ internal sealed class Exchange
     /// <summary>The number of offsets that this store instance did not append. It grows only with other writers' appends.</summary>
     private long ForeignCount => _partition.Log.LogEndOffset - Store.Blobs.AppendedCount;
 
-    /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
-    /// <param name="hasSpace">On a full disk it does only what lets retention continue, because that has to fit into the reserve.</param>
+    /// <summary>Runs one turn with the given settings. Returns false if there was no work.</summary>
+    /// <param name="hasSpace">
+    /// False if the disk is full. The turn then does only the work that retention requires, which must fit the disk reserve.
+    /// </param>
     public bool RunTurn(InstructionReader instructions, bool hasSpace)
     {
         var foreignCount = ForeignCount;
@@ -166,8 +172,8 @@ internal sealed class Exchange
     }
 
     /// <summary>
-    /// Charges the costly routing since the last call, and returns for how long the exchange must pause. The exchanges of a tenant share
-    /// one account.
+    /// Charges the expensive routing work since the last call to the throttle, and returns the required pause. A tenant's exchanges share
+    /// one quota.
     /// </summary>
     public TimeSpan ChargeRouting()
     {
@@ -202,7 +208,7 @@ internal sealed class Exchange
         Store.Commit(VersionPrefix.Encode(State), _services.StoreBytesMaxIn(_context.Memory));
     }
 
-    /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
+    /// <summary>Allows the planned shipments to be sent. Call only after the last turn is replicated.</summary>
     public void OnReplicated() => _steps.OnReplicated(_steps.RunCount);
 
     /// <summary>Stops the exchange's shippers, and releases its memory. Call it in a turn.</summary>
@@ -215,7 +221,7 @@ internal sealed class Exchange
         Store.Close();
     }
 
-    /// <summary>Counts the pending messages, lists the first ones, and says why they wait.</summary>
+    /// <summary>Builds a report with pending message counts, the first pending messages, and their wait reasons.</summary>
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
     public ExchangeReport Report(int pendingMax, string id)
     {
@@ -312,7 +318,8 @@ internal sealed class Exchange
     }
 
     /// <summary>
-    /// Passes new records to the dispatcher. Returns true only for producer records; otherwise each commit would trigger another.
+    /// Passes new records to the dispatcher. Returns true only if producer records were read, so that the store's own commits trigger no
+    /// further commits.
     /// </summary>
     private bool ReadSome()
     {
@@ -351,7 +358,10 @@ internal sealed class Exchange
         return hasRead;
     }
 
-    /// <summary>Passes a record to the dispatcher, which only borrows the value because it stores messages encoded.</summary>
+    /// <summary>
+    /// Passes a record to the dispatcher, and returns false if the turn is full. The value uses a temporary buffer, because the dispatcher
+    /// stores an encoded copy.
+    /// </summary>
     private bool TryAccept(in RecordView record)
     {
         using var value = new PooledBuffer(record.Value.Span.Length);
@@ -381,7 +391,7 @@ internal sealed class Exchange
             : throw new IOException($"the record at offset {State.Position} cannot be read: {records.Fault.Describe()}");
     }
 
-    /// <summary>Recounts the messages that remain in an incomplete store.</summary>
+    /// <summary>Recalculates the message counts after the store has lost data.</summary>
     private void Recount()
     {
         _schedule.Recount();

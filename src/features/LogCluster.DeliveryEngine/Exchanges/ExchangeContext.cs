@@ -18,7 +18,7 @@ using LogCluster.Storage.Directories;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>The store, the state and the settings of one loaded partition of an exchange, for all its parts. Not thread-safe.</summary>
+/// <summary>The store, state and settings shared by the components of one loaded exchange partition. Not thread-safe.</summary>
 internal sealed class ExchangeContext(
     TopicPartition id,
     LogStore store,
@@ -31,7 +31,7 @@ internal sealed class ExchangeContext(
 
     private static int StepBytesMin => Knob.Of(16 << 10, min: 256);
 
-    /// <summary>The changed bytes after which a turn stops reading, so that other work gets the thread.</summary>
+    /// <summary>The number of changed bytes at which a turn stops reading and yields the thread.</summary>
     public static int TurnBytes => Knob.Of(512 << 10, min: 256);
 
     public TopicPartition Id => id;
@@ -40,13 +40,15 @@ internal sealed class ExchangeContext(
 
     public ExchangeState State { get; } = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
 
-    /// <summary>Whether the exchange state has changed in this turn. The store notices changes of its trees by itself.</summary>
+    /// <summary>
+    /// Whether the exchange state changed in this turn and requires a commit. The store tracks changes to its trees separately.
+    /// </summary>
     public bool MustCommit { get; set; }
 
     /// <summary>The instruction reader with the exchange's settings, which is refreshed at the start of each turn.</summary>
     public InstructionReader Instructions { get; set; } = instructions;
 
-    /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
+    /// <summary>The offset ranges that the exchange copies from another topic, or null. This setting is immutable.</summary>
     public ExchangeSource? Source { get; } = instructions.Settings.Source;
 
     public ExchangeRules Rules { get; init; } = ExchangeRules.Default;
@@ -58,13 +60,13 @@ internal sealed class ExchangeContext(
 
     public long WallClockMs => time.WallClockMs();
 
-    /// <summary>The memory that all exchanges of its tenant share.</summary>
+    /// <summary>The memory budget shared by all exchanges of the same tenant.</summary>
     public MemoryBudget Memory => memory;
 
-    /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
+    /// <summary>The current limit on bytes changed per turn: <see cref="TurnBytes"/>, or less under memory pressure.</summary>
     public int StepBytes => (int)Math.Min(TurnBytes, Math.Max(StepBytesMin, memory.FreeBytes / 16));
 
-    /// <summary>The costly routing of this turn; see <see cref="RoutingWork.ChargedSteps"/>.</summary>
+    /// <summary>The routing steps of this turn that count towards throttling; see <see cref="RoutingWork.ChargedSteps"/>.</summary>
     public long ChargedSteps { get; set; }
 
     /// <summary>Whether the turn has reached its change or routing limit, and so reads no further record.</summary>
@@ -77,8 +79,10 @@ internal sealed class ExchangeContext(
     public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, WallClockMs - firstDueMs));
 }
 
-/// <summary>The parts of a node that its exchanges use. Thread-safe.</summary>
-/// <param name="Memory">For loaded exchanges, their changes and shipments. When it runs low, they take smaller steps.</param>
+/// <summary>The node services that exchanges depend on. Thread-safe.</summary>
+/// <param name="Memory">
+/// The budget for loaded exchanges, their changes and their shipments. Under memory pressure, exchanges do less work per turn.
+/// </param>
 public sealed record ExchangeServices(
     NodeRuntime Runtime,
     NodeReplication Replication,
@@ -92,7 +96,7 @@ public sealed record ExchangeServices(
 {
     private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
 
-    /// <summary>The decoded pages and indexes of all stores.</summary>
+    /// <summary>The cache of decoded pages and indexes, shared by all stores.</summary>
     public BudgetedCache<(BlobLog, long), object> Cache { get; } =
         new(Memory, Math.Min(CacheBytesMax, Memory.LimitBytes / 4), Runtime.Time);
 
@@ -102,13 +106,15 @@ public sealed record ExchangeServices(
 
     internal LargeShipments LargeShipments { get; } = new(Memory.LimitBytes / 8, Runtime.Time);
 
-    /// <summary>Serializes the turns that may handle a large message, because each makes several copies that no budget counts.</summary>
+    /// <summary>
+    /// Serializes turns that may process a large message, because such turns create several copies outside any memory budget.
+    /// </summary>
     internal AsyncLock LargeTurns { get; } = new();
 
-    /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
+    /// <summary>The message outcome metrics; null if metrics are disabled.</summary>
     public ExchangeMetrics? Metrics { get; set; }
 
-    /// <summary>The number of partitions of exchanges that this node leads.</summary>
+    /// <summary>The number of exchange partitions that this node leads.</summary>
     public int LedCount { get; set; }
 
     /// <summary>

@@ -12,8 +12,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. An idle exchange sleeps until
-/// a record comes, or a message or retention is due. After a while it writes its memtables, to free their memory. Thread-safe.
+/// Runs an <see cref="Exchange"/> for one leader epoch, and reloads it after a failure. An idle exchange sleeps until a record arrives, or
+/// a message or retention is due. Idle memtables are eventually flushed to free memory. Thread-safe.
 /// </summary>
 public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services)
 {
@@ -39,17 +39,22 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private long _workedAt;
     private long _pendingBytes;
 
-    /// <summary>The first needed offset as of a high watermark, which stands still while replicas are missing.</summary>
+    /// <summary>
+    /// The first offset that the exchange still needs, cached per high watermark. The high watermark does not advance while replicas are
+    /// missing.
+    /// </summary>
     private (long HighWatermark, long Offset) _needed;
 
     public Partition Partition => partition;
 
     public LeaderEpoch Epoch => epoch;
 
-    /// <summary>The counts of the exchange for metrics. They are at most a tick old, and list no messages.</summary>
+    /// <summary>
+    /// The latest message counts, for metrics. The report is at most one <c>Tick</c> old, and lists no individual messages.
+    /// </summary>
     public ExchangeReport LastReport => _lastReport;
 
-    /// <summary>How long the oldest undelivered message has been due. That grows while the exchange sleeps.</summary>
+    /// <summary>How long the oldest undelivered message is overdue, including the time since the last report.</summary>
     public long LateMs =>
         _lastReport.LateMs + (_lastReport.Undelivered > 0 ? (long)services.Time.GetElapsedTime(_reportedAt).TotalMilliseconds : 0);
 
@@ -64,7 +69,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private bool IsLeading => !_watch.IsClosed && partition.Producing.CanAppendAs(epoch);
 
-    /// <summary>Leads the exchange until <see cref="Close"/>. It never fails.</summary>
+    /// <summary>Runs the exchange until <see cref="Close"/> is called. The task never faults.</summary>
     public async Task RunAsync()
     {
         await Task.Yield();
@@ -88,13 +93,13 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     public void Close() => _watch.Close();
 
-    /// <summary>Asks for another turn.</summary>
+    /// <summary>Wakes the driver to run another turn.</summary>
     public void Wake() => _watch.Wake();
 
     /// <summary>How far the exchange is behind its producers, in offsets; null while it is being loaded.</summary>
     public Task<long?> CountUnreadAsync() => InTurnAsync(() => _exchange?.UnreadCount);
 
-    /// <summary>A fresh report with the first pending messages; null while the exchange is being loaded.</summary>
+    /// <summary>Builds a current report that lists the first pending messages. Returns null while the exchange is loading.</summary>
     public Task<ExchangeReport?> ReportAsync(int pendingMax, string id) =>
         InTurnAsync(() =>
         {
@@ -111,9 +116,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         });
 
     /// <summary>
-    /// Shows a visitor each message that was committed before this call and stays pending during it, in short steps between the turns.
-    /// The visitor only borrows a message. Returns false if the exchange is not loaded, or does not catch up with its log.
-    /// Throws <see cref="IOException"/>.
+    /// Visits each message that was committed before this call and remains pending throughout. Runs in short steps between turns. The
+    /// visitor must not retain a message. Returns false if the exchange is not loaded or cannot catch up with its log. Throws
+    /// <see cref="IOException"/>.
     /// </summary>
     public async Task<bool> TryVisitPendingAsync(Action<ExchangeMessage> visit)
     {
@@ -169,7 +174,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         return await InTurnAsync(() => IsLeading ? Work(exchange) : TimeSpan.Zero);
     }
 
-    /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>
+    /// <summary>Runs a turn if the previous turn is replicated. Returns how long the driver may sleep afterwards.</summary>
     private TimeSpan Work(Exchange exchange)
     {
         try

@@ -66,7 +66,7 @@ public sealed class ExchangeMetrics
         ];
 }
 
-/// <summary>How an exchange was done with a record, as its metric counts it.</summary>
+/// <summary>The final outcome of a record in an exchange, as reported in metrics.</summary>
 public enum ExchangeOutcome
 {
     Delivered,

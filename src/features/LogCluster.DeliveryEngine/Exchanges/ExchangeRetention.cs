@@ -16,10 +16,12 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     /// <summary>The minimum ratio of released bytes to copied bytes that justifies copying tables early.</summary>
     private const int ReleasedFactorMin = 8;
 
-    /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
+    /// <summary>
+    /// The bytes of removed messages that the current rewrite discards. They stay counted until the rewrite completes, in case of a crash.
+    /// </summary>
     private long _purgedBytes;
 
-    /// <summary>The active segment at the last call of <see cref="FollowRoll"/>.</summary>
+    /// <summary>The base offset of the active segment at the last call to <see cref="FollowRoll"/>.</summary>
     private long _activeBaseOffset;
 
     /// <summary>Whether unread records prevent retention from deleting even the first segment.</summary>
@@ -28,16 +30,18 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     private long FirstRetainedOffset => FirstRetainedOffsetOf(partition, services);
 
     /// <summary>
-    /// Returns whether all sealed segments expire now, because an AMQP delayed exchange is short of disk space. No user has chosen that
-    /// topic's retention.
+    /// Returns whether all sealed segments expire now, because an AMQP delayed exchange is short of disk space. Early expiry is acceptable
+    /// because that topic's retention is not user-configured.
     /// </summary>
     public static bool EndsEarly(Partition partition, ExchangeServices services) =>
         QueueResources.QueueIdOf(ConfigResource.Topic(partition.TopicPartition.Topic), services.Replication.Image) is not null
         && partition.Log.SegmentCount > 1
         && services.Directories.Of(partition.Log).IsShortOfSpace;
 
-    /// <summary>Deletes what the last replicated commit does not need, for an exchange that cannot run turns.</summary>
-    /// <param name="findNeededOffset">Mostly <see cref="FindNeededOffset"/>. It is called only if some records are old enough.</param>
+    /// <summary>Deletes expired records that the last replicated commit does not need. Used when the exchange cannot run turns.</summary>
+    /// <param name="findNeededOffset">
+    /// Returns the first needed offset, usually through <see cref="FindNeededOffset"/>. Called only if some records have expired.
+    /// </param>
     public static void DeleteUnneeded(Partition partition, ExchangeServices services, Func<long> findNeededOffset)
     {
         var retainedFrom = FirstRetainedOffsetOf(partition, services);
@@ -45,7 +49,9 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
             DeleteBelow(partition, Math.Min(retainedFrom, findNeededOffset()));
     }
 
-    /// <summary>The first offset that the last commit below the high watermark needs. No later commit needs an earlier one.</summary>
+    /// <summary>
+    /// Returns the lowest offset that the last replicated commit depends on. Later commits never depend on a lower offset.
+    /// </summary>
     public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreRules rules)
     {
         var committed = new LogStore(blobs, rules, highWatermark);
@@ -69,7 +75,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
         RewriteBelow(retainedFrom);
     }
 
-    /// <summary>Schedules a rewrite of a small store into each new segment. Call it before a commit.</summary>
+    /// <summary>Schedules a rewrite of a small store after the log rolls to a new segment. Call before a commit.</summary>
     public void FollowRoll()
     {
         var view = partition.Log.View;

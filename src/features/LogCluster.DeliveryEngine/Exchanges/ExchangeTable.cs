@@ -81,7 +81,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
         }
     }
 
-    /// <summary>Starts, replaces or stops the driver of a partition, as its leadership demands.</summary>
+    /// <summary>Starts, replaces or stops a partition's driver to match the partition's current leadership.</summary>
     private void Follow(TopicIdPartition id, PartitionImage? placed)
     {
         var running = _drivers.GetValueOrDefault(id);

@@ -1,10 +1,10 @@
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Limits how many large messages a node's exchanges send concurrently while memory is short. Each holds a ticket during its first attempt.
-/// Tickets expire, so a slow target holds up the others only for a moment. Thread-safe.
+/// Limits how many large messages a node's exchanges send concurrently while memory is short. Each message holds a ticket during its first
+/// send attempt. Tickets expire, so a slow target delays other targets only briefly. Thread-safe.
 /// </summary>
-/// <param name="bytesMax">For all tickets together. The last one may exceed it.</param>
+/// <param name="bytesMax">The byte limit for all tickets combined. The last ticket granted may exceed the limit.</param>
 internal sealed class LargeShipments(long bytesMax, TimeProvider time)
 {
     private static readonly TimeSpan TicketTimeMax = TimeSpan.FromSeconds(2);

@@ -7,8 +7,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// The delayed and prepared messages of one partition of an exchange, in two trees. It also keeps their counts in the state of the
-/// exchange. Due messages leave by a trim, and cancelled ones by a tombstone. Not thread-safe.
+/// Stores the delayed and prepared messages of one exchange partition in two trees, and maintains their counts in the exchange state. Due
+/// messages are removed by trimming, and cancelled messages by tombstones. Not thread-safe.
 /// <code>
 /// tree   key                        value     finds
 /// time   (time, offset)             message   the messages that are due, in order
@@ -18,10 +18,12 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// </summary>
 internal sealed class MessageSchedule(LogStore store, ExchangeState state)
 {
-    /// <summary>The time of abandoned messages, which wait for no clock. It lies in the year 9000, so tools can still print it.</summary>
+    /// <summary>
+    /// The sentinel due time of abandoned messages, which never become due. It is around the year 9000, so tools can still format it.
+    /// </summary>
     public const long NeverMs = 222_222_222_222_222;
 
-    /// <summary>Holds the messages. Their offsets make the keys unique, and keep those of one time in order.</summary>
+    /// <summary>The messages, keyed by due time and offset. The offset makes keys unique, and orders messages with equal times.</summary>
     private readonly SortedTree _byTime = store.Tree("time");
 
     /// <summary>Indexes the scheduled messages by id hash. Two ids may have one hash, so a search compares the ids, too.</summary>
@@ -30,17 +32,17 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <summary>The offset at which <see cref="TakeAbandoned"/> resumes, so that it scans each tombstone only once.</summary>
     private long _abandonedFromOffset;
 
-    /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>
+    /// <summary>The earliest due time in the schedule. It may belong to a cancelled message.</summary>
     public long NextMs => _byTime.FirstKey?.High ?? long.MaxValue;
 
-    /// <summary>All messages by time, with null for each cancelled one.</summary>
+    /// <summary>All scheduled messages in due time order. Cancelled messages appear as null.</summary>
     public IEnumerable<Scheduled?> All => _byTime.All().Select(entry => entry.Value is null ? null : ScheduledOf(entry));
 
     /// <inheritdoc cref="SortedTree.PagesBelow"/>
     public IEnumerable<List<StoreEntry>> Pages(int pageBytes) => _byTime.PagesBelow(StoreKey.Max, pageBytes);
 
     /// <summary>Adds a message to the schedule.</summary>
-    /// <param name="atMs">The time of its delivery, or of its next check-back.</param>
+    /// <param name="atMs">The wall-clock time of the message's delivery or next check-back.</param>
     public void Add(ExchangeMessage message, long atMs)
     {
         // The offset of a relay or a copy is from another log, and could be that of another message.
@@ -94,7 +96,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         return some.ConvertAll(scheduled => scheduled.Message);
     }
 
-    /// <summary>Counts the messages again, after the store has lost some.</summary>
+    /// <summary>Recalculates the message counts after the store has lost messages.</summary>
     public void Recount()
     {
         state.Delayed = state.Prepared = state.InDoubt = state.Abandoned = 0;
@@ -132,7 +134,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
 /// <summary>A message in the schedule, with the time of its delivery or of its next check-back.</summary>
 internal sealed record Scheduled(long AtMs, ExchangeMessage Message, int SizeBytes);
 
-/// <summary>The keys and values of the trees that hold message ids.</summary>
+/// <summary>Encodes the keys and values of the trees that index message ids.</summary>
 internal static class MessageIds
 {
     /// <summary>Hashes an id to a key. The seeds of the hash are part of the stored format.</summary>

@@ -18,7 +18,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// always contains the first messages, so the state stores only their count and partitioning. Used inside turns only.
 /// <para>
 /// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
-/// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a permission, all wait.
+/// refused one waits in a second outbox for the same topic, its siding. All messages wait while the target's owner lacks a permission.
 /// </para>
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
@@ -27,7 +27,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// <summary>The name suffix of a siding, the outbox for rejected dead letters. No topic name contains this character.</summary>
     private const char SidingMark = '#';
 
-    /// <summary>The memory of a message in a shipment, beside its bytes there and in its batch.</summary>
+    /// <summary>The memory overhead in bytes per message in a shipment, excluding its content in the shipment and the batch.</summary>
     private const int DeliveryBytes = 600;
 
     /// <summary>The shipment size that is always allowed without waiting for the memory budget.</summary>
@@ -35,7 +35,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private static readonly TimeSpan MemoryPause = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>The leases of the large deliveries. Between steps, only those of the current shipment remain.</summary>
+    /// <summary>The buffers leased for large deliveries. Between steps, only the current shipment's buffers remain.</summary>
     private readonly List<ReadOnlyMemory<byte>> _leases = [];
 
     private Shipper? _shipper;
@@ -49,7 +49,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private long _targetImageOffset = -1;
     private int _shipmentCount;
 
-    /// <summary>The first message, if the target just rejected it individually although the locally known settings allow it.</summary>
+    /// <summary>
+    /// The first message and its rejection reason, if the target just rejected it alone although this node's metadata allows it.
+    /// </summary>
     private (OutgoingRecord Record, WaitReason Reason)? _refused;
 
     /// <summary>
@@ -57,12 +59,12 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// </summary>
     private (InstructionReader Settings, WaitReason Reason)? _obstacle;
 
-    /// <summary>The memory that the first message waits for; 0 if it does not.</summary>
+    /// <summary>The bytes of memory that the first message is waiting for; 0 if it is not waiting.</summary>
     private long _awaitedBytes;
 
     public ExchangeState.Outbox Stored => stored;
 
-    /// <summary>The messages, under the key (serial, 0).</summary>
+    /// <summary>The queued messages, keyed by (serial, 0).</summary>
     public SortedTree Queue { get; } = exchange.Store.Tree(TreeNameOf(stored.Topic));
 
     public IEnumerable<ExchangeMessage> Messages => Entries().Select(entry => ExchangeMessages.Decode(entry.Value));
@@ -92,7 +94,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public static string TreeNameOf(string topic) => $">{topic}";
 
-    /// <summary>Counts a message that was put into <see cref="Queue"/>.</summary>
+    /// <summary>Updates the count after a message is added to <see cref="Queue"/>, and starts shipping if the outbox was empty.</summary>
     public void OnAdded()
     {
         stored.Count++;
@@ -110,7 +112,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         all.Steps.Watch(_shipping);
     }
 
-    /// <summary>Releases the current shipment when the shipper, which may still be reading it, has ended.</summary>
+    /// <summary>Waits for the shipper to stop reading the current shipment, and then releases the shipment.</summary>
     public async Task CloseAsync()
     {
         await _shipping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
@@ -366,6 +368,6 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         return new(entry, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
     }
 
-    /// <summary>A message of the outbox, with the record that its target gets.</summary>
+    /// <summary>An outbox message, with the record to send to its target.</summary>
     private sealed record Delivery(StoreEntry Entry, ExchangeMessage Message, OutgoingRecord Record, WaitReason? Refusal = null);
 }

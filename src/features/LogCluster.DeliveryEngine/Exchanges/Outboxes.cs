@@ -7,9 +7,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>
-/// The messages of one partition of an exchange that are due, in one <see cref="Outbox"/> for each target. Not thread-safe.
-/// </summary>
+/// <summary>Queues the due messages of one exchange partition, in one <see cref="Outbox"/> per target. Not thread-safe.</summary>
 internal sealed class Outboxes : IOutboxes
 {
     private readonly ExchangeContext _exchange;
@@ -34,7 +32,7 @@ internal sealed class Outboxes : IOutboxes
     /// <summary>The memory of the shipments in flight.</summary>
     public MemoryCharge Shipments { get; }
 
-    /// <summary>The memory for the next shipment: all outboxes together take at most a part of what is free.</summary>
+    /// <summary>The memory limit in bytes for the next shipment. All outboxes combined use only a fraction of the free memory.</summary>
     public long ShipmentMemoryBytes => _exchange.Memory.FreeBytes / (8 + (2 * _byTopic.Count));
 
     /// <summary>The callback that routes a due message locally after another partition of the exchange has rejected it.</summary>
@@ -61,7 +59,7 @@ internal sealed class Outboxes : IOutboxes
             outbox.OnAdded();
     }
 
-    /// <summary>Releases the memory of the shipments. Call it after closing the steps.</summary>
+    /// <summary>Closes the outboxes and releases their shipment memory. Call after closing <c>Steps</c>.</summary>
     public void Close()
     {
         Shipments.Set(0);
@@ -72,7 +70,7 @@ internal sealed class Outboxes : IOutboxes
     private Outbox OutboxOf(string topic) =>
         _byTopic.TryGetValue(topic, out var known) ? known : _byTopic[topic] = new(_exchange, this, new() { Topic = topic }, _services);
 
-    /// <summary>Whether messages that this topic refuses have a dead-letter topic to go to.</summary>
+    /// <summary>Returns whether messages rejected by this topic can be sent to a dead-letter topic.</summary>
     public bool CanDeadLetter(string topic) => _exchange.Instructions.Settings.DeadLetterTopic is { } dead && dead != topic;
 
     public bool TryDeadLetter(ExchangeMessage message, string topic, string reason)

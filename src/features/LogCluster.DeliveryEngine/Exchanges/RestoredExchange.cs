@@ -5,14 +5,14 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>Prepares a partition of an exchange that was filled from a backup (decision 0027).</summary>
+/// <summary>Prepares an exchange partition for use after a restore from backup (decision 0027).</summary>
 public static class RestoredExchange
 {
     /// <summary>
-    /// Commits the state that the exchange had at an offset again, so it repeats all that it has done since. The state forgets the ids
-    /// and epochs of other topics, which a restore changes. It may be repeated. Throws <see cref="IOException"/>.
+    /// Rewinds an exchange to its state at an offset, so that it repeats all later work. Clears the stored ids and epochs of other topics,
+    /// which a restore changes. Safe to retry. Throws <see cref="IOException"/>.
     /// </summary>
-    /// <param name="onlyTarget">The current name of its only target, which may have been restored under another name; or null.</param>
+    /// <param name="onlyTarget">The current name of the exchange's only target, which the restore may have renamed; or null.</param>
     public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, string? onlyTarget, ExchangeServices services)
     {
         var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);

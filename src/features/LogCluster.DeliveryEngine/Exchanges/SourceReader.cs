@@ -12,8 +12,8 @@ using LogCluster.Records;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Feeds one partition of an exchange from the same partition of its <c>exchange.source</c>. The position is committed together with the
-/// messages, so each record is read once. Its headers are no instructions. Not thread-safe.
+/// Copies records into an exchange partition from the same partition of its <c>exchange.source</c> topic. The position is committed with
+/// the messages, so each record is copied once. Record headers are not interpreted as instructions. Not thread-safe.
 /// </summary>
 internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatcher, TurnSteps steps, ExchangeServices services)
 {
@@ -23,16 +23,16 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     private readonly (long From, long To) _range = exchange.Source.Ranges.ElementAtOrDefault(exchange.Id.Partition);
     private bool _isFetching;
 
-    /// <summary>The last response, until all its records are routed.</summary>
+    /// <summary>The last fetch response, retained until all its records are routed.</summary>
     private FetchedBatches? _fetched;
 
-    /// <summary>Moves a new exchange to the start of its range.</summary>
+    /// <summary>Initializes a new exchange's source position to the start of its offset range.</summary>
     public void Begin() => State.SourcePosition = Math.Max(State.SourcePosition, _range.From);
 
     /// <summary>The number of offsets that are still to be read.</summary>
     public long LeftCount => _range.To - State.SourcePosition;
 
-    /// <summary>Why the source cannot be read; null while all goes well.</summary>
+    /// <summary>The reason why the source cannot be read, or null.</summary>
     public WaitReason? WaitReason { get; private set; }
 
     public int MemoryBytes => _fetched?.Bytes?.Length ?? 0;

@@ -2,7 +2,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>Says whether a member accepts, releases or rejects a range of offsets: one type for all of them, or one for each.</summary>
+/// <summary>
+/// A share group member's acknowledgement (accept, release or reject) of an offset range. <c>Types</c> has one entry for the range, or one
+/// per offset.
+/// </summary>
 public sealed record Acknowledgement(long First, long Last, List<sbyte> Types)
 {
     /// <summary>The maximum number of offsets in one request, which bounds its work. A member can hold far fewer.</summary>
@@ -13,7 +16,9 @@ public sealed record Acknowledgement(long First, long Last, List<sbyte> Types)
 
     public AcknowledgeType TypeOf(long offset) => (AcknowledgeType)Types[Types.Count == 1 ? 0 : (int)(offset - First)];
 
-    /// <summary>Checks the acknowledgements of a client for one partition. The ranges must ascend without an overlap.</summary>
+    /// <summary>
+    /// Returns whether a client's acknowledgements for one partition are valid. The ranges must be ascending and must not overlap.
+    /// </summary>
     public static bool AreValid(IReadOnlyList<Acknowledgement> all, bool mayRenew)
     {
         var previous = -1L;

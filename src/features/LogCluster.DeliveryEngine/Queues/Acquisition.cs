@@ -3,14 +3,14 @@ using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>The lock of a member on the records of one response.</summary>
+/// <summary>A share group member's lock on the records of one fetch response.</summary>
 public sealed class Acquisition(string memberId, long endMs) : Holder
 {
     public string MemberId => memberId;
 
     public long EndMs => endMs;
 
-    /// <summary>The records that it has locked, by offset, including those that it no longer holds.</summary>
+    /// <summary>The records that this acquisition locked, in offset order, including records that have since been unlocked.</summary>
     public List<OpenRecord> Records { get; } = [];
 
     public IEnumerable<OpenRecord> Held => Records.Where(record => record.Holder == this);
@@ -56,12 +56,12 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
             );
     }
 
-    /// <summary>The size of the batches of its records.</summary>
+    /// <summary>The total size in bytes of the batches that contain the acquired records.</summary>
     public int SizeBytes { get; set; }
 }
 
-/// <summary>How much a fetch may still acquire.</summary>
-/// <param name="CompletesBatch">It may exceed its number of records to the end of a batch (KIP-1206).</param>
-/// <param name="HasOthers">It has records of other partitions already.</param>
+/// <summary>The remaining record and byte limits of a fetch.</summary>
+/// <param name="CompletesBatch">Whether the fetch may exceed the record limit to complete a batch (KIP-1206).</param>
+/// <param name="HasOthers">Whether the fetch has already acquired records from other partitions.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct AcquireLimits(int Records, int Bytes, bool CompletesBatch, bool HasOthers = false);

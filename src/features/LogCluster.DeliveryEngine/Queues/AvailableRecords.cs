@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The available records of a window, in the order of delivery: the oldest of the highest priority first. It is a heap with lazy deletion,
-/// so any record can leave in constant time. Not thread-safe.
+/// A window's available records in delivery order: highest priority first, then oldest first. Uses a heap with lazy deletion, so removal
+/// takes constant time. Not thread-safe.
 /// </summary>
 internal sealed class AvailableRecords(int priorityMax)
 {
@@ -57,7 +57,7 @@ internal sealed class AvailableRecords(int priorityMax)
     /// <summary>Removes a record. The caller must change the record's state before the next call.</summary>
     public void Remove(OpenRecord record) => Tally(record, -1);
 
-    /// <summary>Frees the entries of the records that have left.</summary>
+    /// <summary>Frees the heap entries of removed records.</summary>
     public void TrimExcess()
     {
         if (_heap.Count > Count)

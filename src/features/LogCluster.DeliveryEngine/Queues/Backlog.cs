@@ -10,7 +10,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 internal abstract class Backlog
 {
-    /// <summary>The record that enters the window next. It may lie beyond the end of the log.</summary>
+    /// <summary>The offset of the next record to admit to the window. It may be beyond the log end.</summary>
     public abstract long NextOffset { get; }
 
     /// <summary>The priority of the next record to admit. Records of lower priority must wait for it.</summary>
@@ -19,21 +19,19 @@ internal abstract class Backlog
     /// <summary>A lower bound on the offsets in the backlog.</summary>
     public abstract long FirstOffset { get; }
 
-    /// <summary>The offset from which no record has a delivery state.</summary>
+    /// <summary>The end of the tracked offsets: no record at or above this offset has a delivery state.</summary>
     public abstract long KnownEndOffset { get; }
 
-    /// <summary>
-    /// Whether a former leader knew records that this leader has not admitted yet. They may have locks, backoffs or dead letters.
-    /// </summary>
+    /// <summary>Whether records tracked by a former leader remain to be admitted. They may have locks, backoffs or dead letters.</summary>
     public abstract bool HasInherited { get; }
 
     /// <summary>Whether the backlog has changes that are not stored yet.</summary>
     public abstract bool HasChanges { get; }
 
-    /// <summary>An estimate of its memory.</summary>
+    /// <summary>The backlog's estimated memory use in bytes.</summary>
     public abstract long SizeBytes { get; }
 
-    /// <summary>Counts its records below an offset. Offsets that it has not seen count too, although some may have no record.</summary>
+    /// <summary>Counts the backlog records below an offset. Unscanned offsets are included, although some may contain no record.</summary>
     public abstract long CountBelow(long endOffset);
 
     public abstract bool Contains(long offset);
@@ -44,13 +42,15 @@ internal abstract class Backlog
     /// <summary>Removes the record at <see cref="NextOffset"/>, and returns its stored state.</summary>
     public abstract (DeliveryState State, short DeliveryCount) TakeNext();
 
-    /// <summary>Archives the next records, for as long as they lie between these offsets. Returns their number.</summary>
+    /// <summary>
+    /// Archives records from the head of the backlog while they are within the offset range. Returns the number archived.
+    /// </summary>
     public abstract long SkipNext(long firstOffset, long endOffset);
 
-    /// <summary>Archives all its records below an offset. Returns their number.</summary>
+    /// <summary>Archives all backlog records below an offset. Returns the number archived.</summary>
     public abstract long DropBelow(long offset);
 
-    /// <summary>Archives all its records below an offset, except the given ones, which are in ascending order.</summary>
+    /// <summary>Archives all backlog records below an offset, except those in <c>kept</c>, which must be in ascending order.</summary>
     public abstract void Purge(long endOffset, IReadOnlyList<OpenRecord> kept);
 
     /// <summary>Marks a record as done, even if it is still in the backlog.</summary>
@@ -63,10 +63,10 @@ internal abstract class Backlog
     /// <summary>Returns the first backlog offset at or after the given offset.</summary>
     public abstract long NextFrom(long offset);
 
-    /// <summary>Notes a new state of a record, to be stored.</summary>
+    /// <summary>Records a delivery state change for the next state write.</summary>
     public abstract void Record(StateRange change);
 
-    /// <summary>The lowest offset among the admitted records that are open; null without any.</summary>
+    /// <summary>Returns the lowest offset among the admitted open records, or null if there are none.</summary>
     public abstract long? FirstOf(LinkedList<OpenRecord> admitted);
 
     /// <summary>The number of records above the start offset that are done.</summary>
@@ -75,13 +75,13 @@ internal abstract class Backlog
     /// <summary>Returns the ranges that have changed since the last call.</summary>
     public abstract IReadOnlyList<StateRange> TakeChanges(long startOffset);
 
-    /// <summary>Adds the part of its state that ranges cannot express.</summary>
+    /// <summary>Adds the backlog state that offset ranges cannot express to a state write.</summary>
     public virtual void Describe(DeclaredNotes notes, LinkedList<OpenRecord> admitted) { }
 
     public abstract void TrimExcess();
 }
 
-/// <summary>Looks at each record of a backlog once, in the order of the log, long before the record enters the window.</summary>
+/// <summary>Inspects each backlog record once, in log order, ahead of its admission to the window.</summary>
 public interface IBacklogSurvey
 {
     /// <summary>The offset below which the survey has seen all records.</summary>

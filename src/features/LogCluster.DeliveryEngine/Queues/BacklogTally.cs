@@ -3,13 +3,13 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Counts the waiting records of a <see cref="Backlog"/> exactly, with the bytes of their bodies. Only a queue with a limit of its length
-/// has one. When a record leaves unread, its size is not known, and the window begins a new tally. Not thread-safe.
+/// Counts the waiting records of a <see cref="Backlog"/> and their body bytes exactly, for queues with a length limit. If an unread record
+/// is removed, its size is unknown, so the window starts a new tally. Not thread-safe.
 /// </summary>
 /// <param name="isWaiting">Whether the record at an offset is in the backlog, and neither held nor dead.</param>
 internal sealed class BacklogTally(Func<long, bool> isWaiting) : IBacklogSurvey
 {
-    /// <summary>The sum of the waiting records below <see cref="EndOffset"/>.</summary>
+    /// <summary>The count and total body bytes of the waiting records below <see cref="EndOffset"/>.</summary>
     public (long Count, long Bytes) Sum { get; private set; }
 
     public long EndOffset { get; private set; }
@@ -27,7 +27,7 @@ internal sealed class BacklogTally(Func<long, bool> isWaiting) : IBacklogSurvey
     public void SkipTo(long offset) => EndOffset = Math.Max(EndOffset, offset);
 
     /// <summary>Updates the totals when a record moves between the backlog and the window.</summary>
-    /// <param name="change">-1 for a record that enters the window, and 1 for one that comes back.</param>
+    /// <param name="change">-1 if the record enters the window; 1 if it returns to the backlog.</param>
     public void Move(OpenRecord record, int change)
     {
         if (record.Offset < EndOffset)

@@ -31,8 +31,8 @@ public sealed class BatchExcerpts(MemoryBudget budget, TimeProvider time)
     private static int AheadBytesMax => Knob.Of(DecompressedBytesMax);
 
     /// <summary>
-    /// Writes a batch that has only the records at these ascending offsets. False if the log lacks one of them, or if their batch is
-    /// damaged or too large. Throws <see cref="IOException"/>.
+    /// Writes a batch containing only the records at the given ascending offsets. Returns false if a record is missing, or the source batch
+    /// is corrupt or too large. Throws <see cref="IOException"/>.
     /// </summary>
     public bool TryWrite(Partition partition, LeaderEpoch epoch, long baseOffset, List<long> offsets, IBufferWriter<byte> target)
     {

@@ -35,8 +35,8 @@ public sealed class ConsumerHolds
     public long ReservedCount { get; set; }
 
     /// <summary>
-    /// Since when a consumer has had room in its prefetch, on the wall clock; <see cref="long.MaxValue"/> if none has. A record that had
-    /// not expired by then waits for that consumer. The driver sets this.
+    /// The wall-clock time since which a consumer has had free prefetch capacity; <see cref="long.MaxValue"/> if none has. Records
+    /// unexpired at that time are reserved for that consumer. The driver sets this value.
     /// </summary>
     public long RoomSinceMs { get; set; } = long.MaxValue;
 
@@ -46,11 +46,11 @@ public sealed class ConsumerHolds
     /// </summary>
     public long ClaimsEndMs { get; set; } = long.MinValue;
 
-    /// <summary>Whether a client may have got the record before.</summary>
+    /// <summary>Returns whether the record may have been delivered to a client before.</summary>
     public bool IsRedelivery(OpenRecord record) =>
         record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
 
-    /// <summary>Returns the failed deliveries of a record. A former leader's unclaimed delivery counts as failed.</summary>
+    /// <summary>Returns a record's number of failed deliveries. A former leader's unclaimed delivery counts as failed.</summary>
     public int FailureCountOf(OpenRecord record) =>
         Math.Max((int)record.DeliveryCount, IsRedelivery(record) && !record.WasReturned ? 1 : 0);
 
@@ -61,7 +61,7 @@ public sealed class ConsumerHolds
         return !_rules.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
     }
 
-    /// <summary>Hands over the next available record, which the caller has reserved.</summary>
+    /// <summary>Assigns an available record to a consumer. The caller must reserve the record first.</summary>
     public void Deliver(OpenRecord record, ConsumerHolder holder)
     {
         Invariant.Check(record is { State: RecordState.Available } or { State: RecordState.Blocked, IsSelected: true });
@@ -71,7 +71,7 @@ public sealed class ConsumerHolds
         Hold(record, holder);
     }
 
-    /// <summary>Moves a record from its consumer holder to another.</summary>
+    /// <summary>Transfers a held record to another consumer holder.</summary>
     public void Transfer(OpenRecord record, ConsumerHolder holder)
     {
         Release(record);
@@ -89,7 +89,7 @@ public sealed class ConsumerHolds
     /// Applies a holder's settlements. Only the current holder can requeue a record, but a final outcome counts even if late, because the
     /// work is done. A repeated outcome changes nothing. A prepared record can be settled only by its transaction.
     /// </summary>
-    /// <returns>How many records that somebody held were accepted.</returns>
+    /// <returns>The number of held records that were accepted.</returns>
     public int Settle(ConsumerHolder holder, IEnumerable<(long Offset, Settlement Outcome)> outcomes)
     {
         var acceptedCount = 0;

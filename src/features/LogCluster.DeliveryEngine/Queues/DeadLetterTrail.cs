@@ -13,7 +13,7 @@ internal static class DeadLetterTrail
 {
     private const string OriginKey = QueueHeaders.DeadLetterPrefix + "topic";
 
-    /// <summary>Our own header, one for each topic before the origin.</summary>
+    /// <summary>The LogCluster-specific header that lists the topics visited before the origin topic, with one header per topic.</summary>
     private const string EarlierKey = QueueHeaders.DeadLetterPrefix + "earlier.topic";
 
     private const int LengthMax = 16;

@@ -15,9 +15,9 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
-/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, or its
-/// owner lacks a permission, they wait. A single record that it does not take becomes a pointer, and counts as lost.
+/// Builds the dead letters (KIP-1191) of one share partition for a <see cref="Shipper"/>. The shipment is stored in the share state, and
+/// its records are archived after delivery. Records wait while the topic is missing or rejects all records, or its owner lacks a
+/// permission. An individually rejected record is replaced by a reference to the original, and counts as lost.
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
@@ -37,7 +37,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// </summary>
     private bool _wantsCopies;
 
-    /// <summary>The letter that the topic just rejected individually, although the locally known settings allow it.</summary>
+    /// <summary>
+    /// The dead letter that the topic just rejected individually, although this node's metadata allows it; otherwise null.
+    /// </summary>
     private (long Offset, OutgoingRecord Record)? _refused;
 
     /// <summary>The settings snapshot of the current step, so that the topic and its owner always match.</summary>
@@ -62,7 +64,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     private bool ReadsDeadLetters => TakesDeadLetters(queue.Source.TopicPartition.Topic);
 
-    /// <summary>Ships whenever records have died, until the share partition closes.</summary>
+    /// <summary>Sends dead letters as they become pending, until the share partition closes.</summary>
     public async Task RunAsync()
     {
         var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
@@ -163,8 +165,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     }
 
     /// <summary>
-    /// Completes a shipment, and archives its delivered records. Refused records stay dead, and the next plan composes their letters for
-    /// the settings that the topic has then.
+    /// Completes a shipment, and archives its delivered records. Rejected records stay pending, and the next plan rebuilds their dead
+    /// letters with the topic's latest settings.
     /// </summary>
     public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {
@@ -265,7 +267,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>
     /// Builds one record per dead letter. The record only references its original if the original is deleted, rejected or not to be copied.
     /// </summary>
-    /// <param name="isRepeat">Stored letters stay copies or pointers. If the topic refuses them now, a new plan decides.</param>
+    /// <param name="isRepeat">
+    /// Whether a stored shipment is being resent. Its letters keep their form, copy or reference; a rejection triggers a new plan.
+    /// </param>
     private IEnumerable<(OutgoingRecord Record, LossReason? Loss)> Compose(
         List<QueueNotes.DeadLetter> letters,
         DeliveryTarget? target,

@@ -24,20 +24,20 @@ public sealed class DeadRecords
     /// <summary>The waiting dead records. The queue may also contain finished records, but never at its head.</summary>
     private readonly Queue<OpenRecord> _waiting = new();
 
-    /// <summary>The records that no router has taken.</summary>
+    /// <summary>The dead records that have not been passed to a router.</summary>
     public IEnumerable<OpenRecord> Waiting => _waiting.Where(record => record.State == RecordState.Archiving);
 
     public int WaitingCount { get; private set; }
 
     public int RoutedCount { get; private set; }
 
-    /// <summary>The records that have died since the start offset was last set, and are done.</summary>
+    /// <summary>The number of dead records completed since the start offset was last reset.</summary>
     public long TotalCount { get; internal set; }
 
-    /// <summary>The records that this leader has given up without a dead letter.</summary>
+    /// <summary>The number of records that this leader discarded without a dead letter.</summary>
     public long DroppedCount { get; internal set; }
 
-    /// <summary>Why dead letters wait, as the end of a sentence; null if they do not.</summary>
+    /// <summary>The reason why dead letters are blocked, phrased as a clause; null if they are not blocked.</summary>
     public WaitReason? WaitReason { get; set; }
 
     /// <summary>The dead letters that may be on their way to the dead-letter topic, sent by this leader or a former one.</summary>
@@ -49,7 +49,7 @@ public sealed class DeadRecords
     /// <summary>Whether the rejected records or the router state have changes that must be stored.</summary>
     public bool HasChanges { get; set; }
 
-    /// <summary>Adds the state of the router to the notes of a write, under the same lock as all other calls.</summary>
+    /// <summary>The callback that adds the router's state to a state write. It runs under the same lock as all other calls.</summary>
     private Action<DeclaredNotes>? DescribeRouter { get; set; }
 
     public static sbyte StoredNumberOf(DeathReason reason) => (sbyte)Array.IndexOf(StoredReasons, reason);
@@ -59,7 +59,9 @@ public sealed class DeadRecords
     /// <summary>Registers the router callback that adds its outboxes and records to each state write.</summary>
     public void AttachRouter(Action<DeclaredNotes> describe) => (DescribeRouter, Inherited) = (describe, new());
 
-    /// <summary>Hands the first record to the router; null if none waits, or if they may be on their way to a topic.</summary>
+    /// <summary>
+    /// Dequeues the first dead record for the router. Returns null if none is waiting, or a shipment to a topic is in flight.
+    /// </summary>
     public OpenRecord? Take()
     {
         if (InFlight is not null || !_waiting.TryDequeue(out var record))
@@ -71,7 +73,9 @@ public sealed class DeadRecords
         return record;
     }
 
-    /// <summary>Keeps the outboxes of the former leader. Returns its dead records, and whether an outbox has each.</summary>
+    /// <summary>
+    /// Restores the former leader's outboxes. Returns that leader's dead records, each flagged if it is already in an outbox.
+    /// </summary>
     internal IEnumerable<(long Offset, DeathReason Reason, bool IsRouted)> Restore(DeclaredNotes stored)
     {
         var routed = stored.Outboxes.SelectMany(outbox => outbox.Offsets).ToHashSet();
@@ -108,7 +112,7 @@ public sealed class DeadRecords
     }
 
     /// <summary>Adds the dead records and the router state to a state write.</summary>
-    /// <param name="mustList">Chooses the waiting records whose deaths the next leader must learn from the notes.</param>
+    /// <param name="mustList">Selects the waiting dead records that the write must list for the next leader.</param>
     internal void Describe(DeclaredNotes notes, Func<OpenRecord, bool> mustList)
     {
         HasChanges = false;

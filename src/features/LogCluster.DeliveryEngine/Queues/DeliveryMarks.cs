@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Lets the next leader know which records may have been delivered, although no delivery to a consumer is stored. Each priority has a
-/// stored mark, and no record at or above it is delivered. The next leader flags all records below it as redelivered.
+/// Tracks which records may have been delivered, for use after a failover, without storing each delivery. Each priority has a stored mark,
+/// and no record at or above it is delivered. The next leader flags all records below it as redelivered.
 /// <code>
 /// the queue          so the mark
 /// delivers           is stored a lead ahead, again when half of that is used. The lead follows the rate, so no delivery waits
@@ -25,7 +25,10 @@ public sealed class DeliveryMarks
     /// <summary>The maximum distance of a mark ahead of deliveries. Half of it covers one write at about 200,000 deliveries/s.</summary>
     public const int LeadMax = 2_048;
 
-    /// <summary>The target time to use half of the lead. The lead grows if used faster, and shrinks if used ten times slower.</summary>
+    /// <summary>
+    /// The target time for deliveries to consume half of the lead, a mark's distance ahead of them. The lead grows if they are faster, and
+    /// shrinks if they are ten times slower.
+    /// </summary>
     private const int RenewalMs = 50;
 
     private readonly Mark[] _marks;
@@ -48,7 +51,7 @@ public sealed class DeliveryMarks
             _marks[priority].Inherited = Math.Min(_marks[priority].Inherited, exact[priority]);
     }
 
-    /// <summary>The marks for the next write.</summary>
+    /// <summary>Starts a state write, and returns the marks to store.</summary>
     public List<long> BeginWrite()
     {
         HasChanges = false;
@@ -71,7 +74,9 @@ public sealed class DeliveryMarks
         return wasAwaited;
     }
 
-    /// <summary>Moves the mark ahead if that is due. False if the record must wait for a write.</summary>
+    /// <summary>
+    /// Reserves a record for delivery, advancing the mark if necessary. Returns false if the delivery must wait for a state write.
+    /// </summary>
     internal bool TryReserve(OpenRecord record, long monotonicMs)
     {
         var mark = _marks[record.Facts.Priority];
@@ -97,7 +102,7 @@ public sealed class DeliveryMarks
         Raise(mark, mark.Seen);
     }
 
-    /// <summary>For each priority, the offset after the last record that a client has got or may be getting.</summary>
+    /// <summary>Returns, per priority, the offset after the last record that was delivered or may be in flight to a client.</summary>
     internal List<long> Exact(IEnumerable<OpenRecord> open)
     {
         List<long> exact = [.. _marks.Select(mark => Math.Max(mark.Inherited, mark.Seen))];
@@ -106,8 +111,8 @@ public sealed class DeliveryMarks
         return exact;
     }
 
-    /// <summary>Brings the marks back to a lead ahead of the last deliveries.</summary>
-    /// <param name="isFinal">They then never move ahead again, so the queue delivers nothing new.</param>
+    /// <summary>Lowers the marks to <c>lead</c> offsets past the last deliveries.</summary>
+    /// <param name="isFinal">Whether to freeze the marks, so that the queue delivers no new records.</param>
     internal void Retreat(IEnumerable<OpenRecord> open, int lead, bool isFinal)
     {
         _isFinal |= isFinal;
@@ -133,13 +138,13 @@ public sealed class DeliveryMarks
     {
         public long Inherited { get; set; } = inherited;
 
-        /// <summary>The offset after the last record that has come back from a client of this leader.</summary>
+        /// <summary>The offset after the last record known to have reached a client under this leader.</summary>
         public long Seen { get; set; }
 
-        /// <summary>The value for the next write.</summary>
+        /// <summary>The mark to store in the next write.</summary>
         public long Wanted { get; set; } = inherited;
 
-        /// <summary>The value in the last write that has begun.</summary>
+        /// <summary>The mark in the most recently started write.</summary>
         public long Written { get; set; } = inherited;
 
         /// <summary>The offset below which records may be delivered.</summary>

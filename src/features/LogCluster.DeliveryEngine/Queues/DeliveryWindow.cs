@@ -5,13 +5,13 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The pure core of one partition of a queue. It knows the state of each record, and alone decides which is next, who holds it, and when
-/// it is given up: by expiry, the delivery limit, or the length of the queue. Commands and the time go in, and changes to store come out.
+/// Tracks each record's delivery state in one queue partition, without I/O. It alone decides delivery order and ownership, and enforces
+/// expiry, delivery limits and length limits. It takes commands and the time as input, and outputs changes to store.
 /// <para>
-/// A record is done, in the <see cref="Backlog"/>, or open. Only an open one has an object, so one that waits holds up no other. Its driver
-/// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread.
-/// So do the <see cref="Cursors"/>, for the records that they select.
-/// There are two kinds of <see cref="Holder"/>: the <see cref="Members"/> of a share group, and the <see cref="Consumers"/>.
+/// A record is done, in the <see cref="Backlog"/>, or open. Only open records have objects, so a waiting record blocks no other. The driver
+/// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread. So do
+/// the <see cref="Cursors"/>, for the records that they select. There are two kinds of <see cref="Holder"/>: the <see cref="Members"/> of a
+/// share group, and the <see cref="Consumers"/>.
 /// </para>
 /// <code>
 /// from        to          when
@@ -39,16 +39,16 @@ public sealed class DeliveryWindow
     /// <summary>The number of open records that is always allowed, so that every queue progresses when memory is short.</summary>
     internal const int OpenRecordsMin = 16;
 
-    /// <summary>The memory of an open record, with its places in the collections below.</summary>
+    /// <summary>The estimated bytes per open record, including its collection entries.</summary>
     internal const int OpenRecordBytes = 250;
 
     /// <summary>The grace period for a record to reach a waiting consumer, so a TTL of 0 allows immediate delivery.</summary>
     private const int ArrivalMs = 1_000;
 
-    /// <summary>Limits the wait of an expired record for a busy consumer.</summary>
+    /// <summary>The maximum time that an expired record stays reserved for a busy consumer.</summary>
     private const int ReservationMsMax = 120_000;
 
-    /// <summary>How soon the driver must revisit an expired record that it has not reserved for its consumer yet.</summary>
+    /// <summary>The interval at which the driver rechecks an expired record that is not yet reserved for a consumer.</summary>
     private const int ReservationRetryMs = 100;
 
     private readonly QueueRules _rules;
@@ -70,8 +70,8 @@ public sealed class DeliveryWindow
     private int _unreportedAcceptedCount;
     private long _largestBodyBytes;
 
-    /// <summary>Continues the state that a former leader has stored.</summary>
-    /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
+    /// <summary>Restores a window from the state that a former leader stored.</summary>
+    /// <param name="logEndOffset">Stored state at or above this offset is ignored. Null for a queue without a log.</param>
     public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueRules rules, IQueueObserver observer)
     {
         (_rules, _observer, Settings) = (rules, observer, settings);
@@ -103,7 +103,7 @@ public sealed class DeliveryWindow
         }
     }
 
-    /// <summary>Limits the open records, apart from those that consumers hold and those that a router has taken.</summary>
+    /// <summary>The maximum number of open records, excluding records held by consumers or a router.</summary>
     internal static int OpenRecordsMax => Knob.Of(OpenRecordsLimit, min: OpenRecordsMin);
 
     public QueueSettings Settings { get; set; }
@@ -124,10 +124,10 @@ public sealed class DeliveryWindow
     /// <summary>The delivery marks; null unless consumers receive records from a log.</summary>
     public DeliveryMarks? Marks { get; init; }
 
-    /// <summary>All records below this offset are done.</summary>
+    /// <summary>The queue's start offset, below which all records are done.</summary>
     public long StartOffset => _rules.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
 
-    /// <summary>The record to admit next. It may lie beyond the end of the log.</summary>
+    /// <summary>The offset of the next record to admit. It may be beyond the log end.</summary>
     public long NextOffset => _backlog.NextOffset;
 
     /// <inheritdoc cref="Backlog.KnownEndOffset"/>
@@ -144,10 +144,10 @@ public sealed class DeliveryWindow
     /// <summary>The sum of <see cref="OpenRecord.ResidentBytes"/> over the admitted records.</summary>
     public long ContentBytes { get; private set; }
 
-    /// <summary>The available records that no record of the backlog overtakes.</summary>
+    /// <summary>The number of available records whose priority is at least that of the next backlog record.</summary>
     public int AvailableCount => _available.CountFrom(_backlog.NextPriority);
 
-    /// <summary>The records that wait for a holder, with those of the backlog. Transaction markers in the backlog count too.</summary>
+    /// <summary>The number of records ready for delivery, including the backlog and any transaction markers in it.</summary>
     public long ReadyCount => _available.Count + Math.Max(0, _backlog.CountBelow(_log.End) - (_early.Count - EarlyWaitingCount));
 
     public int AcquiredCount => Members.HeldCount + Consumers.UnackedCount;
@@ -155,16 +155,16 @@ public sealed class DeliveryWindow
     /// <summary>The number of records that are blocked behind their keys, backing off or archiving.</summary>
     public int WaitingCount => OpenCount - EarlyWaitingCount - _available.Count - AcquiredCount;
 
-    /// <summary>The number of open records at which it admits no more.</summary>
+    /// <summary>The number of open records at which the window stops admitting records.</summary>
     public int Capacity { get; set; } = OpenRecordsMax;
 
-    /// <summary>Counts records limited only by memory: consumers may hold any number, and stuck targets must not stop the queue.</summary>
+    /// <summary>The number of records exempt from the open record limit: those held by consumers or by possibly stuck targets.</summary>
     public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
-    /// <summary>An estimate of its memory, without the content of the records.</summary>
+    /// <summary>The window's estimated memory use in bytes, excluding record content.</summary>
     public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes + Cursors.SizeBytes;
 
-    /// <summary>Whether admission stops. The window may exceed its capacity if all available records wait for the backlog.</summary>
+    /// <summary>Whether the window is at capacity. It is never full while the backlog outranks all available records.</summary>
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
 
     /// <summary>Whether the window has room for enough records to justify a log read.</summary>
@@ -176,23 +176,21 @@ public sealed class DeliveryWindow
     public bool HasChanges =>
         _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Consumers.Prepared.HasChanges || Marks?.HasChanges == true;
 
-    /// <summary>When the next lock or backoff ends.</summary>
+    /// <summary>The monotonic time when the next lock or backoff expires.</summary>
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
-    /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
+    /// <summary>The wall-clock expiry time of the head record. As in RabbitMQ, records expire only at the head.</summary>
     public long NextExpiryMs =>
         Head is { } record ? (IsExpired(record) ? _wallClockMs + ReservationRetryMs : ExpiryOf(record)) : long.MaxValue;
 
-    /// <summary>The room under the length limit; negative above it. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
+    /// <summary>The capacity left under the length limit; negative if exceeded. Null until <see cref="NextSurvey"/> completes.</summary>
     public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
 
     internal long LogEndOffset => _log.End;
 
     internal long MonotonicMs { get; private set; }
 
-    /// <summary>
-    /// The room left by the records counted so far. Reserved records have unknown sizes, so each counts as the largest seen.
-    /// </summary>
+    /// <summary>The capacity left, given the records counted so far. Each reserved record counts as the largest size seen.</summary>
     private (long Count, long Bytes) KnownRoom
     {
         get
@@ -225,7 +223,7 @@ public sealed class DeliveryWindow
     public OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
 
     /// <summary>Expires due locks and backoffs, so that a late acknowledgement fails. Call it before any other change.</summary>
-    /// <param name="log">The offsets that holders may get.</param>
+    /// <param name="log">The range of offsets that may be delivered.</param>
     public void Advance(long monotonicMs, long wallClockMs, (long Start, long End) log)
     {
         (MonotonicMs, _wallClockMs, _log) = (monotonicMs, wallClockMs, log);
@@ -248,7 +246,7 @@ public sealed class DeliveryWindow
             ? record.State != RecordState.Archiving
             : offset >= _log.Start && offset < _log.End && _backlog.Contains(offset);
 
-    /// <summary>Discards or dead-letters the undeliverable records at the head, and returns the record that a holder gets next.</summary>
+    /// <summary>Discards or dead-letters undeliverable records at the head, and returns the next record to deliver.</summary>
     public OpenRecord? AdvanceHead()
     {
         while (Head is { } record && !Consumers.MayStillClaim(record))
@@ -267,18 +265,18 @@ public sealed class DeliveryWindow
         return null;
     }
 
-    /// <summary>Checks whether a record has expired for a holder, which may still get it if its prefetch had room in time.</summary>
-    /// <param name="roomSinceMs">On the wall clock; <see cref="long.MaxValue"/> for a holder without a prefetch.</param>
+    /// <summary>Returns whether a record has expired, allowing extra time if the holder had prefetch capacity before expiry.</summary>
+    /// <param name="roomSinceMs">The wall-clock time when that capacity appeared; <see cref="long.MaxValue"/> without prefetch.</param>
     public bool IsExpired(OpenRecord record, long roomSinceMs = long.MaxValue) => ExpiryOf(record, roomSinceMs) <= _wallClockMs;
 
-    /// <summary>The survey that lacks records below this offset; null if none does.</summary>
-    /// <param name="counts">The caller needs the length of the queue too, and not only its order.</param>
+    /// <summary>Returns a backlog survey that has not yet reached this offset, or null.</summary>
+    /// <param name="counts">Whether the caller needs the queue length as well as the delivery order.</param>
     public IBacklogSurvey? NextSurvey(long endOffset, bool counts) =>
         _backlog is IBacklogSurvey order && order.EndOffset < endOffset ? order
         : counts && Settings.Length is not null && Tally.EndOffset < endOffset ? Tally
         : null;
 
-    /// <summary>Adds the record at <see cref="NextOffset"/>.</summary>
+    /// <summary>Admits the record at <see cref="NextOffset"/> from the backlog to the window.</summary>
     public void Admit(OpenRecord read)
     {
         Invariant.Check(read.Offset == NextOffset);
@@ -306,10 +304,8 @@ public sealed class DeliveryWindow
             Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
     }
 
-    /// <summary>
-    /// Archives the records that are next to admit, for as long as they lie between these offsets. None can be delivered.
-    /// </summary>
-    /// <param name="loss">Null for transaction markers and aborted records.</param>
+    /// <summary>Archives undeliverable records from the head of the backlog while they are within the offset range.</summary>
+    /// <param name="loss">The reason for the loss; null for transaction markers and aborted records.</param>
     public void Skip(long firstOffset, long endOffset, LossReason? loss) =>
         OnSkipped(_backlog.SkipNext(firstOffset, endOffset), (firstOffset, endOffset), loss);
 
@@ -328,7 +324,7 @@ public sealed class DeliveryWindow
         return hasDropped;
     }
 
-    /// <summary>Archives all records that wait for a holder.</summary>
+    /// <summary>Purges the queue by archiving all records that await delivery.</summary>
     public void Purge()
     {
         while (_available.First is { } record)
@@ -361,7 +357,7 @@ public sealed class DeliveryWindow
     /// Frees memory by returning trailing available or key-blocked records to the backlog, with their states preserved. The first available
     /// record stays, because it expires next.
     /// </summary>
-    /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
+    /// <param name="keptCount">The number of records to retain if none is available, because a scan would only readmit them.</param>
     public void Shrink(int keptCount)
     {
         var dropped = new List<OpenRecord>();
@@ -383,7 +379,7 @@ public sealed class DeliveryWindow
         TrimExcess();
     }
 
-    /// <summary>Frees the spare room of its collections.</summary>
+    /// <summary>Releases the unused capacity of the window's collections.</summary>
     public void TrimExcess()
     {
         _byOffset.TrimExcess();
@@ -421,7 +417,7 @@ public sealed class DeliveryWindow
     /// <summary>Returns whether a record has been admitted or is done.</summary>
     internal bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
 
-    /// <summary>Finds an open record, or opens one of the backlog early. Null if it is done.</summary>
+    /// <summary>Returns the open record at an offset, opening a backlog record if necessary. Returns null if it is done.</summary>
     internal OpenRecord? Open(long offset)
     {
         var record = Find(offset);
@@ -519,7 +515,7 @@ public sealed class DeliveryWindow
         _observer.OnLost(reason, 1);
     }
 
-    /// <summary>Changes the state, and takes the record out of the collection of its former one.</summary>
+    /// <summary>Changes a record's state, and removes the record from the collection for its previous state.</summary>
     internal void Move(OpenRecord record, RecordState next)
     {
         var former = record.State;

@@ -20,7 +20,9 @@ public sealed class FinishedRecords : IFinishedRecords
     private readonly PriorityProgress? _priorities;
 
     /// <summary>Creates the set from a share state summary.</summary>
-    /// <param name="summary">Without a <see cref="QueueOutline"/>, as from an older coordinator, its ranges are not known.</param>
+    /// <param name="summary">
+    /// The state summary. Older coordinators omit the <see cref="QueueOutline"/>, in which case the finished ranges are unknown.
+    /// </param>
     public FinishedRecords(ShareState summary, IMessageFormat format)
     {
         (_summary, _format) = (summary, format);

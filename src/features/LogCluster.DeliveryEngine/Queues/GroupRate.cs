@@ -5,12 +5,12 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// This node's part of <c>share.max.records.per.second</c>: a token bucket with the fraction of the group's partitions that it leads.
-/// Thread-safe.
+/// Enforces <c>share.max.records.per.second</c> on this node with a token bucket. The rate is proportional to the fraction of the group's
+/// partitions that this node leads. Thread-safe.
 /// </summary>
 public sealed class GroupRate(string groupId, QueueServices services)
 {
-    /// <summary>How often a fetch without tokens looks again.</summary>
+    /// <summary>The retry interval of a fetch that is waiting for tokens.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
@@ -25,7 +25,8 @@ public sealed class GroupRate(string groupId, QueueServices services)
     private long? _refreshedAt;
 
     /// <summary>
-    /// Takes up to <c>wanted</c> tokens, and returns their number. There are none until the group coordinator has named the partitions.
+    /// Takes up to <c>wanted</c> tokens, and returns the number taken. Returns 0 until the group coordinator has reported the group's
+    /// partitions.
     /// </summary>
     public int Take(int wanted, int recordsPerSecond)
     {

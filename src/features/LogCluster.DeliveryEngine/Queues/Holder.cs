@@ -1,8 +1,8 @@
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Owns records of a <see cref="DeliveryWindow"/> until it settles them. There are two kinds: the lock of a share group's member, an
-/// <see cref="Acquisition"/>, and a <see cref="ConsumerHolder"/>. Only the window changes what they hold.
+/// The owner of delivered, unsettled records in a <see cref="DeliveryWindow"/>: either an <see cref="Acquisition"/> (a share group member's
+/// lock) or a <see cref="ConsumerHolder"/>. Only the window changes a holder's records.
 /// </summary>
 public abstract class Holder;
 

@@ -6,13 +6,13 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public interface IScanBuffers
 {
-    /// <summary>Whether the last scan was so large that the fill should end, and let its records be delivered first.</summary>
+    /// <summary>Whether to stop filling the window, so that the records of the last large scan are delivered first.</summary>
     bool EndsFill { get; }
 
-    /// <summary>Returns a buffer of exactly this size, or an empty one if the scan should use its own.</summary>
+    /// <summary>Returns a scan buffer of exactly this size, or an empty span if the scan should allocate its own buffer.</summary>
     Span<byte> Begin(int bytes);
 
-    /// <summary>Ends the use of a buffer that was not empty.</summary>
+    /// <summary>Signals that the scan has finished with the non-empty buffer from <c>Begin</c>.</summary>
     /// <param name="isVerified">The buffer contains exactly one batch, with a valid checksum, and the window has consumers.</param>
     void Complete(bool isVerified);
 }

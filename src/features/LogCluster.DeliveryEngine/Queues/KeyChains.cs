@@ -2,7 +2,9 @@ using LogCluster.Core;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>Links the open records of each key in their order. Only the first one of a chain may be offered. Not thread-safe.</summary>
+/// <summary>
+/// Links open records with the same key in log order. Only the first record of each chain may be delivered. Not thread-safe.
+/// </summary>
 internal sealed class KeyChains
 {
     private readonly Dictionary<uint, OpenRecord> _lastOfKey = [];

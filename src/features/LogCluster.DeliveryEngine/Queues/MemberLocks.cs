@@ -13,7 +13,7 @@ public sealed class MemberLocks
     private readonly DeliveryWindow _window;
     private readonly QueueRules _rules;
 
-    /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
+    /// <summary>The acquisitions that still hold records, ordered by expiry time.</summary>
     private readonly List<Acquisition> _locks = [];
 
     /// <summary>The members that hold records of the backlog under a former leader's lock. Empty unless keys are ordered.</summary>
@@ -29,14 +29,14 @@ public sealed class MemberLocks
     /// <summary>The number of records that members hold.</summary>
     public int HeldCount { get; private set; }
 
-    /// <summary>When the next lock ends.</summary>
+    /// <summary>The monotonic time when the next lock expires.</summary>
     internal long NextEndMs => _locks is [var first, ..] ? first.EndMs : long.MaxValue;
 
     private QueueSettings Settings => _window.Settings;
 
     /// <summary>
-    /// Locks the next available records; null if there is none. The first batch may exceed the bytes. A member that holds records of a
-    /// former leader gets only those.
+    /// Locks the next available records for a member; returns null if there are none. The first batch may exceed the byte limit. A member
+    /// with locks from a former leader receives only those records.
     /// </summary>
     public Acquisition? Acquire(string memberId, AcquireLimits limits)
     {
@@ -112,7 +112,7 @@ public sealed class MemberLocks
     }
 
     /// <summary>
-    /// Returns the locks that the next leader must respect. Returns null if a queue without key ordering has locks, which it does not list.
+    /// Returns the locks that the next leader must honor. A queue without key ordering does not list locks, and returns null if any exist.
     /// </summary>
     internal List<QueueNotes.StoredLock>? List()
     {

@@ -4,8 +4,8 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// A backlog in the order of the log: all records from one offset on, except those that are done. It stores the states as Kafka does, as
-/// ranges above a start offset (KIP-932), and each write has only the ranges that have changed.
+/// A backlog in log order, which contains all unfinished records at or above one offset. It stores the states as Kafka does, as ranges
+/// above a start offset (KIP-932), and each write has only the ranges that have changed.
 /// </summary>
 internal sealed class OffsetBacklog : Backlog
 {
@@ -30,7 +30,7 @@ internal sealed class OffsetBacklog : Backlog
 
     public override long FirstOffset => _nextOffset;
 
-    /// <summary>The highest offset that it had reached before a <see cref="Rewind"/>.</summary>
+    /// <summary>The highest offset that the backlog reached before a <see cref="Rewind"/>.</summary>
     public long RewoundFromOffset { get; private set; }
 
     public override long KnownEndOffset => Math.Max(RewoundFromOffset, _ahead.All is [.., var last] ? last.Last + 1 : _nextOffset);
@@ -144,7 +144,7 @@ internal sealed class OffsetBacklog : Backlog
 
     private StateRange? DoneRangeAt(long offset) => _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? done : null;
 
-    /// <summary>Moves to the offset, and on over records that are done.</summary>
+    /// <summary>Advances the backlog to the first unfinished record at or after an offset.</summary>
     private void MoveTo(long offset)
     {
         _nextOffset = DoneRangeAt(offset) is { } done ? done.Last + 1 : offset;

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// A record that is not done, and that a <see cref="DeliveryWindow"/> has in memory. Only that window changes it. It holds no bytes of the
-/// record, unless a queue without a log keeps them in a subclass.
+/// The in-memory state of an unfinished record, modified only by its <see cref="DeliveryWindow"/>. It excludes the message content, except
+/// in subclasses for queues without a log.
 /// </summary>
 public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
 {
@@ -16,7 +16,7 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
 
     public MessageFacts Facts { get; private set; } = facts;
 
-    /// <summary>The bytes of its message that it keeps in memory.</summary>
+    /// <summary>The number of message bytes that this record retains in memory.</summary>
     public virtual int ResidentBytes => 0;
 
     /// <summary>Releases the message's memory when the record leaves its window.</summary>
@@ -27,7 +27,7 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>The number of failed delivery attempts, plus the current attempt while a member holds the record.</summary>
     public short DeliveryCount { get; internal set; }
 
-    /// <summary>The member's lock or the consumer that has it, while it is acquired.</summary>
+    /// <summary>The member lock or consumer that holds the record; null unless the record is acquired.</summary>
     public Holder? Holder { get; internal set; }
 
     /// <summary>Why the record is being dead-lettered; valid in the Archiving state.</summary>
@@ -81,8 +81,8 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     internal void Describe(OpenRecord read) => (Batch, Facts) = (read.Batch, read.Facts);
 }
 
-/// <summary>All that a <see cref="DeliveryWindow"/> knows of the content of a message.</summary>
-/// <param name="TimestampMs">Its TTL counts from here, on the wall clock. Negative if it never expires.</param>
+/// <summary>The message properties that a <see cref="DeliveryWindow"/> needs for delivery decisions.</summary>
+/// <param name="TimestampMs">The wall-clock time when the message's TTL starts. Negative if the message never expires.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct MessageFacts(long TimestampMs)
 {
@@ -95,7 +95,7 @@ public readonly record struct MessageFacts(long TimestampMs)
     /// <summary>The body size, which counts towards the queue's length limit.</summary>
     public int BodyBytes { get; init; }
 
-    /// <summary>About the size of the whole message, without compression.</summary>
+    /// <summary>The approximate uncompressed size of the whole message in bytes.</summary>
     public int SizeBytes { get; init; }
 
     /// <summary>The message priority; higher priorities are delivered first. At most <see cref="ScanSettings.PriorityMax"/>.</summary>
@@ -106,11 +106,11 @@ public readonly record struct MessageFacts(long TimestampMs)
     /// </summary>
     public uint? KeyHash { get; init; }
 
-    /// <summary>Identifies its message group; 0 without one. Two groups with one hash share a consumer.</summary>
+    /// <summary>The hash of the message group id; 0 if there is no group. Groups with equal hashes share a consumer.</summary>
     public uint GroupHash { get; init; }
 }
 
-/// <summary>Where a record is on its way through a <see cref="DeliveryWindow"/>.</summary>
+/// <summary>The delivery state of a record in a <see cref="DeliveryWindow"/>.</summary>
 public enum RecordState
 {
     /// <summary>The record waits for an earlier record with its key, or has not been read from the log yet.</summary>
@@ -122,7 +122,9 @@ public enum RecordState
     Done,
 }
 
-/// <summary>The batch of a record. Consumers get batches or their excerpts, and the offsets that they may use.</summary>
+/// <summary>
+/// Describes the log batch that contains a record. Consumers receive whole or partial batches, with a list of the acquired offsets.
+/// </summary>
 public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes, long TimestampMs)
 {
     /// <summary>Stands in for a batch that was not read yet, or that does not exist.</summary>
@@ -131,7 +133,7 @@ public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes
     public long OffsetCount => NextOffset - BaseOffset;
 }
 
-/// <summary>Why a queue gives up a record. The numbers are stored.</summary>
+/// <summary>The reason why a queue dead-letters or discards a record. The numeric values are persisted.</summary>
 public enum DeathReason : sbyte
 {
     Rejected,
@@ -145,7 +147,7 @@ public enum DeathReason : sbyte
     Due,
 }
 
-/// <summary>How a group lost a record before it was done with it. The numbers are stored.</summary>
+/// <summary>The reason why a record was lost before its group finished processing it. The numeric values are persisted.</summary>
 public enum LossReason
 {
     Retention,

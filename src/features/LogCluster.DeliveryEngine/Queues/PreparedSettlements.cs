@@ -9,7 +9,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed class PreparedSettlements
 {
-    /// <summary>Limits the prepared ranges of consecutive offsets, which every state write repeats.</summary>
+    /// <summary>The maximum number of prepared offset ranges. Every state write includes all of them.</summary>
     public const int RangesMax = 20_000;
 
     /// <summary>The number of producers whose last one-phase commit is stored, to recognize its retry.</summary>
@@ -50,7 +50,7 @@ public sealed class PreparedSettlements
     }
 
     /// <summary>Prepares all settlements of a transaction, or none. A repeated call succeeds.</summary>
-    /// <param name="settlements">Each is accepted or rejected.</param>
+    /// <param name="settlements">The offsets to settle, each either accepted or rejected.</param>
     /// <param name="isOwn">Returns whether the holder of an offset is the consumer that settles it.</param>
     /// <param name="isOnePhase">Whether <see cref="CommitOnePhase"/> follows at once, so that the ranges are never stored.</param>
     /// <returns>INVALID_RECORD_STATE if a record is done or has another holder; RECORD_LIST_TOO_LARGE beyond the range limit.</returns>
@@ -187,6 +187,8 @@ internal sealed class TransactionHolder(DeclaredNotes.PreparedTransaction stored
 {
     public DeclaredNotes.PreparedTransaction Stored => stored;
 
-    /// <summary>The holders before the prepare; null for a record that had none at this leader.</summary>
+    /// <summary>
+    /// The records' holders before the transaction was prepared. A null entry means that a record had no holder on this leader.
+    /// </summary>
     public List<Holder?> Owners => owners;
 }

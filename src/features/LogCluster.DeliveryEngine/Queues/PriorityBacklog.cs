@@ -16,7 +16,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 {
-    /// <summary>An offset without a record.</summary>
+    /// <summary>The marker for an offset that contains no record.</summary>
     private const ushort Gap = ushort.MaxValue;
 
     private const int CapacityMin = 16;
@@ -24,13 +24,13 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     private readonly long[] _cursors;
 
-    /// <summary>For each priority, the records from its cursor on.</summary>
+    /// <summary>The number of records at or after each priority's cursor.</summary>
     private readonly long[] _counts;
 
-    /// <summary>The open records that their cursors have passed, and that the window has not admitted. They come first.</summary>
+    /// <summary>The open records that are behind their priority's cursor but not yet in the window. They are admitted first.</summary>
     private readonly SortedDictionary<long, (int Priority, short DeliveryCount)> _passed = [];
 
-    /// <summary>The records beyond their cursors that are done.</summary>
+    /// <summary>The finished records that their priority's cursor has not reached yet.</summary>
     private readonly OffsetBitmap _doneAhead;
     private readonly long _inheritedEndOffset;
 
@@ -171,8 +171,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     }
 
     /// <summary>
-    /// Moves the cursor past the record, and so past all earlier ones of its priority, which a former leader had opened too.
-    /// If the earlier records are too many, or were skipped by selectors, they stay in the backlog instead.
+    /// Marks a record as done, and advances its priority's cursor past it. Earlier records of that priority become open, as they were under
+    /// a former leader. They stay in the backlog instead if they are too many, or selectors skipped them.
     /// </summary>
     public override void Finish(StateRange done)
     {
@@ -270,7 +270,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     }
 
     /// <summary>
-    /// Moves the oldest records towards the window if they are few. A stale reply would otherwise cost two bytes for each later offset.
+    /// Advances the cursors past the oldest records if they are sparse. Otherwise one stale message would cost two bytes for every later
+    /// offset.
     /// </summary>
     private void PassStragglers(int countMax)
     {

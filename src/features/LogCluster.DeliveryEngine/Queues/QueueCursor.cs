@@ -105,7 +105,7 @@ public sealed class QueueCursor
     {
         Deliverable,
 
-        /// <summary>The stored state is saturated, so the match waits until the window reaches it.</summary>
+        /// <summary>The match must wait until the window reaches it, because the stored state is at its size limit.</summary>
         Withheld,
 
         /// <summary>The record is no longer ready, usually because another holder has acquired it.</summary>

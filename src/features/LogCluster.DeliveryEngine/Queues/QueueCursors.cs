@@ -15,7 +15,9 @@ public sealed class QueueCursors
 {
     private const int MatchBytes = 200;
 
-    /// <summary>The stored size of the acknowledgements beyond the window at which cursors select only admitted records.</summary>
+    /// <summary>
+    /// The size limit in bytes for stored acknowledgements beyond the window. Above this limit, cursors select only admitted records.
+    /// </summary>
     private const int StoredBytesMax = 640 << 10;
 
     private readonly DeliveryWindow _window;
@@ -26,7 +28,7 @@ public sealed class QueueCursors
 
     public int Count { get; private set; }
 
-    /// <summary>The offset after the last record that a holder may get.</summary>
+    /// <summary>The offset after the last deliverable record.</summary>
     public long EndOffset => _window.LogEndOffset;
 
     /// <summary>The offset at which scans must stop, because the backlog has not surveyed the later records yet.</summary>
@@ -35,10 +37,12 @@ public sealed class QueueCursors
     /// <summary>An upper bound on the priorities of the ready records.</summary>
     public int TopPriority => Math.Max(_backlog.NextPriority, _window.Head?.Facts.Priority ?? 0);
 
-    /// <summary>The first requeued record that the driver must show to the cursors again, before any of them selects; or null.</summary>
+    /// <summary>
+    /// The offset of the first requeued record, or null. The driver must re-evaluate requeued records before any cursor selects.
+    /// </summary>
     public long? FirstRequeued => _requeued is { Count: > 0 } ? _requeued.Min : null;
 
-    /// <summary>Whether so many records were selected from between waiting ones that the stored state can record no more.</summary>
+    /// <summary>Whether out-of-order selections have filled the stored state to its size limit.</summary>
     public bool IsSaturated { get; private set; }
 
     internal long SizeBytes => MatchCount * MatchBytes;
@@ -64,15 +68,17 @@ public sealed class QueueCursors
         _requeued = Count > 0 ? _requeued : null;
     }
 
-    /// <summary>Returns the first offset from this one on whose record may be unfinished, so that a scan skips the others.</summary>
+    /// <summary>
+    /// Returns the first possibly unfinished offset at or after the given offset, so that scans can skip finished records.
+    /// </summary>
     public long NextPendingFrom(long offset) =>
         _window.IsPending(offset) || _window.IsPending(++offset)
             ? offset
             : _window.Admitted.Select(record => record.Offset).Where(open => open >= offset).Append(_backlog.NextFrom(offset)).Min();
 
     /// <summary>
-    /// Archives a transaction marker or an aborted batch that a scan has passed. Until the window reached it, it would count as ready, and
-    /// keep the acknowledged ranges on both sides from merging. A backlog with priorities has left it out already.
+    /// Archives a transaction marker or aborted batch that a scan has passed. Otherwise its offsets would count as ready, and prevent
+    /// adjacent acknowledged ranges from merging. A priority backlog already excludes such offsets.
     /// </summary>
     public void SkipHidden(long firstOffset, long endOffset)
     {
@@ -102,7 +108,9 @@ public sealed class QueueCursors
             _window.Open(retried.Offset)?.DeliveryCount = retried.DeliveryCount;
     }
 
-    /// <summary>Adds the delivery counts of early records to a state write, unless the backlog stores them as ranges.</summary>
+    /// <summary>
+    /// Adds the delivery counts of records opened before admission to a state write, unless the backlog stores them as ranges.
+    /// </summary>
     internal void Describe(DeclaredNotes notes, IEnumerable<OpenRecord> early)
     {
         const int CountMax = 5_000;

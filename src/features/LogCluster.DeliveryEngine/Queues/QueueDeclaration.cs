@@ -6,12 +6,12 @@ using LogCluster.Records;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The settings that a client has declared a queue with, after its policy was applied. <see cref="QueueSettings"/> joins them with the keys
-/// of its share group. Immutable.
+/// A queue's declared settings, with its policy applied. <see cref="QueueSettings"/> merges them with the share group's configuration.
+/// Immutable.
 /// </summary>
 public sealed record QueueDeclaration(IMessageFormat Format)
 {
-    /// <summary>The user that declared it; null if that is not known.</summary>
+    /// <summary>The user who declared the queue; null if unknown.</summary>
     public Principal? Declarer { get; init; }
 
     /// <summary>The highest priority that the queue distinguishes; 0 if it ignores priorities.</summary>
@@ -22,7 +22,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>The declared maximum number of deliveries per message, or null.</summary>
     public int? DeliveryLimit { get; init; }
 
-    /// <summary>The limit if neither the declaration nor the group names one; null if the queue then counts no deliveries.</summary>
+    /// <summary>The delivery limit used when neither the declaration nor the group sets one; null to leave deliveries uncounted.</summary>
     public int? DefaultDeliveryLimit { get; init; }
 
     /// <summary>The redelivery delay; null if only the group settings can delay a requeued message.</summary>
@@ -37,7 +37,8 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     public bool ForwardsAll { get; init; }
 
     /// <summary>
-    /// Why its topic cannot be tiered, as the end of a sentence; null if it can. Each new leader would download the whole backlog.
+    /// A clause explaining why the queue's topic cannot use tiered storage, or null. With such queues, each new leader would download the
+    /// whole backlog.
     /// </summary>
     public string? ObstacleToTiering =>
         PriorityMax > 0 ? "a queue with priorities must scan its whole backlog"
@@ -69,8 +70,8 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     }
 }
 
-/// <summary>Limits the messages that wait for a holder, and the bytes of their bodies.</summary>
-/// <param name="DropsHead">The queue gives up its first messages to keep the limit. Otherwise its writers ask for room.</param>
+/// <summary>A queue's limits on the number of ready messages and their total body bytes.</summary>
+/// <param name="DropsHead">Whether the queue drops head messages on overflow. Otherwise publishers must reserve capacity first.</param>
 public sealed record LengthLimit(long CountMax, long BytesMax, bool DropsHead);
 
 /// <summary>Extracts message properties from the records of a declared queue. Thread-safe.</summary>
@@ -81,7 +82,7 @@ public interface IMessageFormat
 }
 
 /// <summary>
-/// Says which share groups are the state of a declared queue. Thread-safe, and called under the locks of share partitions.
+/// Looks up the queue declarations of share groups that back declared queues. Thread-safe; called under share partition locks.
 /// </summary>
 public interface IQueueDeclarations
 {
@@ -90,7 +91,7 @@ public interface IQueueDeclarations
 
     bool IsDeclared(string groupId);
 
-    /// <summary>Whether the topic was made for a declared queue, and ends with it.</summary>
+    /// <summary>Returns whether the topic was created for a declared queue, and is deleted with that queue.</summary>
     bool OwnsTopic(string topic);
 
     /// <summary>

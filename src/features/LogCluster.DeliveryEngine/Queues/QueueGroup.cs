@@ -25,7 +25,7 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
 
     public GroupRate Rate { get; } = new(id, services);
 
-    /// <summary>The settings of the group in the newest metadata, with its newest declaration.</summary>
+    /// <summary>The group's current settings, from the latest metadata and queue declaration.</summary>
     public QueueSettings Settings
     {
         get
@@ -90,9 +90,11 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
     );
 }
 
-/// <summary>The parts of a node that its queues use. Thread-safe.</summary>
-/// <param name="Router">For calls that may be slow, which must not delay the writes of states.</param>
-/// <param name="Memory">For loaded queues, their open records and unpacked batches. When it runs low, they read less ahead.</param>
+/// <summary>The node services that queues depend on. Thread-safe.</summary>
+/// <param name="Router">Routes potentially slow calls, which must not delay share state writes.</param>
+/// <param name="Memory">
+/// The budget for loaded queues, open records and unpacked batches. Under memory pressure, queues reduce their read-ahead.
+/// </param>
 public sealed record QueueServices(
     NodeId Self,
     NodeRuntime Runtime,
@@ -114,7 +116,7 @@ public sealed record QueueServices(
 
     public IQueueDeclarations Declarations => DeclarationSource.Required;
 
-    /// <summary>Counts how records end; null on a node that measures nothing.</summary>
+    /// <summary>The record outcome metrics; null if metrics are disabled.</summary>
     public QueueMetrics? Metrics { get; set; }
 
     public TimeProvider Time => Runtime.Time;

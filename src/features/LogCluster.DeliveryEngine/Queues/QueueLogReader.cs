@@ -15,7 +15,7 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
-/// <param name="loaded">Signalled when records that a read has missed have arrived from the bucket.</param>
+/// <param name="loaded">Signalled when records that a read needs have been downloaded from the object store.</param>
 public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules, IOffsetWaiter loaded)
 {
     /// <summary>
@@ -33,7 +33,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// </summary>
     private SourceBatch? _uniform;
 
-    /// <summary>The last download whose monitor it waits on.</summary>
+    /// <summary>The monitor of the latest object store download that this reader awaits.</summary>
     private OffsetMonitor? _loading;
 
     /// <summary>Whether a read is waiting for a download from the object store.</summary>
@@ -41,7 +41,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
 
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
 
-    /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns the start offset for a new group. Throws <see cref="IOException"/>.</summary>
     /// <param name="reset">The value of <c>share.auto.offset.reset</c>.</param>
     public async ValueTask<long> FirstOffsetAsync(string reset, long wallClockMs)
     {
@@ -53,7 +53,9 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return Math.Min(latest, found?.Offset ?? latest);
     }
 
-    /// <summary>Waits for a while until these records can be read. It completes at once unless they are in the bucket.</summary>
+    /// <summary>
+    /// Waits, with a timeout, for the records to be downloaded from the object store. Completes immediately for local records.
+    /// </summary>
     public async ValueTask LoadAsync(List<OpenRecord> records, TimeSpan timeout)
     {
         foreach (var (first, _) in RunsOf(records).TakeWhile(run => run.First < partition.Log.LocalStartOffset))
@@ -72,8 +74,10 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         }
     }
 
-    /// <summary>Admits the next batches to the window, under its lock. Returns the errors of a consumer's read.</summary>
-    /// <param name="wanted">It stops after the batch that makes so many records available.</param>
+    /// <summary>
+    /// Admits the next batches to the window. Requires the window's lock, and returns the same errors as a consumer fetch.
+    /// </summary>
+    /// <param name="wanted">The number of available records at which the scan stops, after completing the current batch.</param>
     public ErrorCode Scan(DeliveryWindow window, int wanted, IScanBuffers? buffers = null)
     {
         var position = window.NextOffset;
@@ -130,7 +134,9 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return ErrorCode.None;
     }
 
-    /// <summary>Shows a survey the next records, under the lock of its window. Returns the errors of a consumer's read.</summary>
+    /// <summary>
+    /// Passes the next log records to a backlog survey. Requires the window's lock, and returns the same errors as a consumer fetch.
+    /// </summary>
     public ErrorCode Survey(IBacklogSurvey survey, ScanSettings settings)
     {
         var position = survey.EndOffset;
@@ -143,8 +149,10 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return error;
     }
 
-    /// <summary>Reads some records from a position on, and advances it past those that were visited.</summary>
-    /// <returns>The errors of a consumer's read. Throws <see cref="IOException"/>.</returns>
+    /// <summary>
+    /// Visits the records of one log read, starting at <c>position</c>, and advances <c>position</c> past the visited records.
+    /// </summary>
+    /// <returns>The same error codes as a consumer fetch. Throws <see cref="IOException"/>.</returns>
     /// <param name="onHidden">Receives the first and the end offset of each transaction marker and aborted batch.</param>
     public ErrorCode Visit(ref long position, ScanSettings settings, RecordVisitor visit, Action<long, long>? onHidden = null)
     {
@@ -214,7 +222,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// <summary>
     /// Admits a batch to the window. Unpacks it only if the window needs per-record facts, or compaction has removed records.
     /// </summary>
-    /// <param name="position">The scan has met no record from here on, so a gap between here and the next one is real.</param>
+    /// <param name="position">The first unscanned offset. Offsets between this position and the next record are a gap in the log.</param>
     private void Admit(in RecordBatchView batch, long position, DeliveryWindow window)
     {
         var header = batch.Header;
@@ -252,7 +260,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             window.Admit(new(window.NextOffset, source, MessageFacts.Unknown));
     }
 
-    /// <summary>Returns what a window with these settings must know of a record.</summary>
+    /// <summary>Extracts the record properties that a window with these settings requires.</summary>
     public MessageFacts FactsOf(in RecordView record, ScanSettings settings)
     {
         var facts = settings.Format?.FactsOf(record) ?? new(record.TimestampMs);
@@ -293,7 +301,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes), allowsExcerpts);
 
     /// <summary>Reads the given records as whole batches or as excerpts.</summary>
-    /// <param name="batchBytes">The size of their batches.</param>
+    /// <param name="batchBytes">The total size of the batches that contain the records.</param>
     private RecordData? Read(List<OpenRecord> wanted, int batchBytes, bool allowsExcerpts)
     {
         try
@@ -381,9 +389,11 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return joined;
     }
 
-    /// <summary>Copies the records at ascending offsets, a batch at a time; null for each that the log no longer has.</summary>
-    /// <param name="bytesMax">It holds about so many bytes of copies at a time, or one record.</param>
-    /// <param name="tooLarge">Gets the offsets of records that decompress to too much memory. Their copies are null, too.</param>
+    /// <summary>
+    /// Copies the records at the given ascending offsets, one batch at a time. Yields null for records no longer in the log.
+    /// </summary>
+    /// <param name="bytesMax">The approximate limit on buffered bytes. A single record may exceed it.</param>
+    /// <param name="tooLarge">Receives the offsets of records that are too large to decompress. These also yield null.</param>
     public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax, HashSet<long> tooLarge)
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
@@ -430,5 +440,5 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     }
 }
 
-/// <summary>Receives a record of a scan. Returns false to end the scan after it.</summary>
+/// <summary>Receives one scanned record. Returns false to stop the scan after this record.</summary>
 public delegate bool RecordVisitor(in RecordView record, SourceBatch batch);

@@ -12,7 +12,7 @@ public sealed class QueueMetrics
     private readonly Counter<long> _lost;
 
     /// <summary>Registers the queue metrics.</summary>
-    /// <param name="groupsMax">Further groups share one label.</param>
+    /// <param name="groupsMax">The maximum number of distinct group labels. Additional groups share one label.</param>
     public QueueMetrics(Meter meter, SharePartitionTable queues, int groupsMax)
     {
         _label = new("group", groupsMax);

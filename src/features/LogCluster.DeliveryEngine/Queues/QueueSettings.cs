@@ -7,8 +7,8 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The one set of settings of a queue, as its partition leaders need it. It joins the keys of the share group with the
-/// <see cref="QueueDeclaration"/>, if there is one. Where both name a setting, the declaration counts. Immutable.
+/// A queue's effective settings: the share group's configuration merged with the <see cref="QueueDeclaration"/>, if any. The declaration
+/// takes precedence. Immutable.
 /// </summary>
 public sealed record QueueSettings
 {
@@ -19,7 +19,7 @@ public sealed record QueueSettings
     /// <summary>The broker delay above which a member's delivery attempt is not counted.</summary>
     public int StallMs => Math.Clamp(LockMs / 8, 1, 1_000);
 
-    /// <summary>The records of one partition that may be acquired at a time.</summary>
+    /// <summary>The maximum number of records that may be acquired concurrently per partition.</summary>
     public int LocksMax { get; init; } = 2_000;
 
     /// <summary>The maximum number of deliveries per record.</summary>
@@ -50,7 +50,7 @@ public sealed record QueueSettings
     /// <inheritdoc cref="QueueDeclaration.RetryDelay"/>
     public RetryDelay? RetryDelay { get; init; }
 
-    /// <summary>Limits the deliveries of the whole group; 0 for no limit.</summary>
+    /// <summary>The group-wide delivery rate limit in records/s; 0 for no limit.</summary>
     public int RecordsPerSecond { get; init; }
 
     /// <summary>The group's dead-letter topic; empty if dead records are routed to queues or dropped.</summary>
@@ -83,8 +83,8 @@ public sealed record QueueSettings
         : BackoffMs == 0 ? 0
         : Backoff.FromMs(BackoffMs, Math.Max(BackoffMs, BackoffMaxMs)).DelayMsAfter(deliveryCount);
 
-    /// <summary>The settings of a share group.</summary>
-    /// <param name="declaration">Null unless the group is the state of a declared queue.</param>
+    /// <summary>Resolves the effective settings of a share group.</summary>
+    /// <param name="declaration">The declaration of the queue that the group backs, or null.</param>
     public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image, QueueDeclaration? declaration = null)
     {
         var group = new ConfigResource(ConfigResource.GroupType, groupId);
@@ -119,7 +119,9 @@ public sealed record QueueSettings
     public static QueueSettings Of(QueueDeclaration declaration) => new QueueSettings().With(declaration, hasOwnLimit: false);
 
     /// <summary>Returns these settings with a queue declaration applied.</summary>
-    /// <param name="hasOwnLimit">The group itself names a delivery limit. The node's default is not meant for a declared queue.</param>
+    /// <param name="hasOwnLimit">
+    /// Whether the group sets its own delivery limit. The node's default does not apply to declared queues.
+    /// </param>
     private QueueSettings With(QueueDeclaration declaration, bool hasOwnLimit)
     {
         var limit = declaration.DeliveryLimit ?? (hasOwnLimit ? DeliveryLimit : declaration.DefaultDeliveryLimit);
@@ -139,8 +141,8 @@ public sealed record QueueSettings
     }
 }
 
-/// <summary>The settings that count when a record enters the window. After a change the share partition is loaded again.</summary>
-/// <param name="ReadsTtl">The group lets records expire, so their times and the header with a TTL count.</param>
+/// <summary>The settings applied when a record enters the window. Changing them reloads the share partition.</summary>
+/// <param name="ReadsTtl">Whether the group expires records, so that scans must read timestamps and TTL headers.</param>
 public sealed record ScanSettings(bool ReadsCommitted = false, bool OrdersByKey = false, bool ReadsTtl = false)
 {
     /// <summary>The message format; null unless the queue is declared.</summary>

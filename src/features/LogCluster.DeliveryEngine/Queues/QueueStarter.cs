@@ -8,9 +8,9 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Makes new leaders load their queues, so that expiry, dead letters and metrics need no fetch. Only the share coordinator knows which
-/// groups read a partition. It repeats the request until the leader has read the state in its current epoch. It also notifies leaders of
-/// reset or deleted states, because idle queues do not poll. Thread-safe.
+/// Asks new leaders to load their queues, so that expiry, dead-lettering and metrics work without a fetch. Runs with the share coordinator,
+/// which alone knows the groups that read a partition. Retries until the leader has read the state in its current epoch. Also notifies
+/// leaders of reset or deleted states, because idle queues do not poll. Thread-safe.
 /// </summary>
 public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services) : IShareStateObserver
 {
@@ -34,7 +34,7 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
 
     public void Stop() => _changes.Close();
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Sends rounds of load requests to queue leaders until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync()
     {
         var seen = 0L;
@@ -62,14 +62,14 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
     }
 
     /// <summary>Asks the leaders of these share partitions to load or verify their states.</summary>
-    /// <param name="loads">False only has the queues that are loaded verify their states.</param>
+    /// <param name="loads">Whether to load queues. If false, only already loaded queues verify their states.</param>
     private async Task AskLeadersAsync(IEnumerable<ShareKey> keys, bool loads) =>
         await keys.Distinct()
             .GroupBy(key => (key.GroupId, key.Partition.TopicId), key => key.Partition.Partition)
             .Select(same => AskLeadersAsync(same.Key.GroupId, same.Key.TopicId, same, loads))
             .InOrderAsync();
 
-    /// <summary>Returns the partitions whose leaders were reached.</summary>
+    /// <summary>Sends one group's load or verify request for a topic. Returns the partitions whose leaders were reached.</summary>
     private Task<List<TopicPartition>> AskLeadersAsync(string groupId, Uuid topicId, IEnumerable<int> partitions, bool loads) =>
         services.Router.CallAsync(
             services.Image.FindTopic(topicId) is { } topic ? partitions.Select(index => new TopicPartition(topic.Name, index)) : [],

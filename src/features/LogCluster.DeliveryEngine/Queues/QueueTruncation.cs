@@ -6,13 +6,13 @@ using LogCluster.Storage;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Lets a queue follow a log that has lost its tail, after a power loss or an unclean election. New records then get offsets that the state
-/// knows as done. So each write names the leader epoch of the last known record. A new leader looks up where that epoch ends in its log,
-/// as a consumer does (KIP-320), and drops the state from there on.
+/// Truncates queue state when the log loses its tail after a power loss or an unclean election. Otherwise new records would reuse offsets
+/// marked as done. Each state write includes the leader epoch of the last known record. A new leader finds that epoch's end offset, as
+/// consumers do (KIP-320), and discards the state beyond it.
 /// </summary>
 internal static class QueueTruncation
 {
-    /// <summary>Notes that the state covers the records of this log below an offset.</summary>
+    /// <summary>Records the log position that the state covers, so that a later leader can detect truncation.</summary>
     public static void Mark(QueueNotes notes, long endOffset, PartitionLog log)
     {
         var epochs = log.LeaderEpochs.Entries;
@@ -25,7 +25,7 @@ internal static class QueueTruncation
         notes.LastEpochStartOffset = last.StartOffset;
     }
 
-    /// <summary>The first offset at which the log lacks a record that the state knows; null if it has them all.</summary>
+    /// <summary>Returns the first offset at which the log has lost a record that the state covers; null if nothing was lost.</summary>
     public static long? FindDivergence(ShareState state, PartitionLog log)
     {
         var commonEnd = log.LogEndOffset;
@@ -38,13 +38,13 @@ internal static class QueueTruncation
         return commonEnd < EndOf(state) ? commonEnd : null;
     }
 
-    /// <summary>The number of records from this offset on that the group knew, and was not done with.</summary>
+    /// <summary>Counts the unfinished records that the state covers at or above an offset.</summary>
     public static long OpenCountFrom(ShareState state, long offset) =>
         EndOf(state)
         - Math.Max(offset, state.StartOffset)
         - state.Ranges.Where(range => range.IsDone).Sum(range => Math.Max(0, range.Last + 1 - Math.Max(range.First, offset)));
 
-    /// <summary>The state without the records from this offset on, as a write that replaces the stored one.</summary>
+    /// <summary>Builds a replacement for the stored state that omits all records at or above an offset.</summary>
     public static ShareState Truncate(ShareState state, long offset, long serial, PartitionLog log)
     {
         Invariant.Check(offset < EndOf(state));

@@ -8,8 +8,8 @@ using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>The parts of a node that serve share groups, for its handlers and reports. Thread-safe.</summary>
-/// <param name="Coordinator">The states that this node stores.</param>
+/// <summary>Provides a node's share group components to request handlers and reports. Thread-safe.</summary>
+/// <param name="Coordinator">The local share coordinator, which stores share states.</param>
 public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions) : IShareProgress
 {
     /// <summary>
@@ -22,7 +22,10 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
 
     public ShareGroupService Groups => Services.Groups;
 
-    /// <summary>Starts loading a queue that this node leads, for the <see cref="QueueStarter"/>. Reveals nothing to the caller.</summary>
+    /// <summary>
+    /// Starts loading a queue that this node leads, for the <see cref="QueueStarter"/>. Returns no result, so the requester learns nothing
+    /// about the queue.
+    /// </summary>
     public void Load(ShareKey key) => Partitions.Load(key);
 
     /// <inheritdoc cref="SharePartitionTable.Verify"/>
@@ -106,7 +109,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <summary>
     /// Runs a change, and records it in the group's history. If the former states are unreadable, the change runs but is not recorded.
     /// </summary>
-    /// <param name="targetOf">Gets the former start offset, and returns the new one; null if the partition stays as it is.</param>
+    /// <param name="targetOf">Maps a partition's previous start offset to its new start offset, or to null if unchanged.</param>
     private async Task<Fault?> WithHistoryAsync(
         string groupId,
         Func<ShareProgress, Task<Fault?>> change,

@@ -3,8 +3,9 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The bytes that consumers have attached to unfinished records of a <see cref="DeliveryWindow"/>. Every state write repeats them, so only
-/// those of the oldest records are stored, up to <see cref="StoredBytesMax"/>. The others last as long as this leader. Not thread-safe.
+/// The annotations that consumers attached to unfinished records of a <see cref="DeliveryWindow"/>. Every state write includes them, so
+/// only the oldest records' annotations are stored, up to <see cref="StoredBytesMax"/>. The rest are lost on a leader change. Not
+/// thread-safe.
 /// </summary>
 public sealed class RecordAnnotations
 {

@@ -1,8 +1,8 @@
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>How long a message of a declared queue waits when it has come back. This is the delayed retry of RabbitMQ 4.3.</summary>
-/// <param name="AfterFailure">It applies when an attempt has failed, and so counts towards the delivery limit.</param>
-/// <param name="AfterReturn">It applies when a consumer has only given the message back.</param>
+/// <summary>The redelivery delay for requeued messages of a declared queue, equivalent to RabbitMQ 4.3's delayed retry.</summary>
+/// <param name="AfterFailure">Whether the delay applies after a failed attempt, which counts towards the delivery limit.</param>
+/// <param name="AfterReturn">Whether the delay applies when a consumer returns the message without a failure.</param>
 public sealed record RetryDelay(long MinMs, long MaxMs, bool AfterFailure, bool AfterReturn)
 {
     /// <summary>Returns the redelivery delay in milliseconds, which grows by <c>MinMs</c> with each failed attempt.</summary>

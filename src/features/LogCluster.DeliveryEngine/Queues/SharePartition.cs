@@ -10,7 +10,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// One partition as a queue of one share group (KIP-932), for one leader epoch: the driver of a <see cref="DeliveryWindow"/> on a log.
+/// Serves one partition as a queue for one share group (KIP-932) during one leader epoch, by driving a <see cref="DeliveryWindow"/> over
+/// the log.
 /// <code>
 /// a request   acknowledges or acquires in the window, under the lock, and waits in StoreAsync before it responds
 /// consumers   of a declared queue are served in Drive, under the same lock
@@ -19,10 +20,12 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// So no member learns of a change that a new leader would not know. The coordinator fences the writes of a former leader. A share
 /// partition that is closed or fenced is never repaired: the table loads a new one. Thread-safe.
 /// <para>
-/// The loop also times the broker. If it comes late, because the process stood still or a write hung, then members could not acknowledge
-/// either, and their locks are excused.
+/// The loop also detects broker stalls, such as a process pause or a hung write. Members cannot acknowledge during a stall, so their locks
+/// then expire without counting a delivery attempt.
 /// </para>
-/// <para>A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens.</para>
+/// <para>
+/// A queue that delivers nothing for a few seconds becomes idle: its window shrinks, and its loop sleeps until something happens.
+/// </para>
 /// <para>Invariants: at most one write is in progress, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
 public sealed class SharePartition : IOffsetWaiter
@@ -43,7 +46,9 @@ public sealed class SharePartition : IOffsetWaiter
     /// </summary>
     private const int SleepMsMax = 3_600_000;
 
-    /// <summary>The memory of a loaded queue without records, with its loops and its part of a group.</summary>
+    /// <summary>
+    /// The estimated bytes used by an empty loaded queue, including its background tasks and its share of group overhead.
+    /// </summary>
     private const int EmptyBytes = 5_000;
 
     private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(5);
@@ -55,7 +60,7 @@ public sealed class SharePartition : IOffsetWaiter
     private readonly ShareStateStore _state;
     private readonly WindowFeeder _feeder;
 
-    /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
+    /// <summary>The monotonic timestamp from which <see cref="MonotonicMs"/> is measured.</summary>
     private readonly long _createdAt;
 
     private readonly PartitionWatch _watch;
@@ -67,20 +72,20 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>The delivery window; null until the state is loaded.</summary>
     private DeliveryWindow? _window;
 
-    /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
+    /// <summary>The most recently written state. Its notes are non-null once the window is loaded.</summary>
     private ShareState _written = ShareState.None;
 
-    /// <summary>The number of writes that have begun: that of the completed ones, or one more.</summary>
+    /// <summary>The number of state writes started. It exceeds the number completed by at most one.</summary>
     private long _writeCount;
 
-    /// <summary>When the loop writes even without a change, to learn whether it is fenced.</summary>
+    /// <summary>The monotonic time of the next fencing check, which writes the state even if unchanged.</summary>
     private long _verifyAtMs;
 
     /// <summary>When the last round of the loop began.</summary>
     private long _roundMs;
     private volatile QueueSettings? _roundSettings;
 
-    /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
+    /// <summary>The monotonic time when the loop should next run. A late run indicates a broker stall.</summary>
     private long _loopDueMs;
 
     /// <summary>Whether a fetch has found no records since <see cref="Offers"/> last advanced.</summary>
@@ -112,7 +117,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     public QueueLogReader Log { get; }
 
-    /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
+    /// <summary>The leader epoch of this share partition, which the coordinator uses to fence stale writes.</summary>
     public LeaderEpoch Epoch => _state.Epoch;
 
     /// <inheritdoc cref="DeadRecords.WaitReason"/>
@@ -128,16 +133,18 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>The memory of the in-flight dead letters, as records and as a batch.</summary>
     public int ShipmentBytes { get; set; }
 
-    /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
+    /// <summary>Signalled while dead letters are waiting to be sent to the dead-letter topic.</summary>
     public AsyncSignal DeadLettersPending { get; }
 
-    /// <summary>The share of its user in the budget for queues.</summary>
+    /// <summary>The owning user's share of the queue memory budget.</summary>
     public MemoryBudget Memory => _memory.Budget;
 
     /// <summary>Whether the window is far larger than free memory now allows. An idle queue then evicts key-blocked records.</summary>
     public bool HasSurplus => _memory.Bytes > 2 * (Memory.FreeBytes + EmptyBytes);
 
-    /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
+    /// <summary>
+    /// Signalled when a fetch that found no records should retry. Newly appended records advance the high watermark instead.
+    /// </summary>
     public AsyncSignal Offers { get; }
 
     public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
@@ -148,7 +155,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <inheritdoc cref="ShareStateStore.InheritedEndOffset"/>
     public long InheritedEndOffset => _state.InheritedEndOffset;
 
-    /// <summary>All records below this offset are done, also for the next leader.</summary>
+    /// <summary>The persisted start offset. All records below it remain done after a failover.</summary>
     public long StoredStartOffset => _state.StartOffset;
 
     /// <summary>Whether the calling thread holds the lock, so that the simulator must not interleave other code.</summary>
@@ -156,7 +163,9 @@ public sealed class SharePartition : IOffsetWaiter
 
     private long MonotonicMs => (long)_services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
-    /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
+    /// <summary>
+    /// Loads the state, and then stores its changes until leadership ends, the state is fenced, or <see cref="Close"/> is called.
+    /// </summary>
     public async Task RunAsync()
     {
         var error = await LoadAsync();
@@ -208,7 +217,10 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>Waits for a time, or until the share partition closes.</summary>
     public Task PauseAsync(TimeSpan pause) => _watch.PauseAsync(pause);
 
-    /// <summary>Locks records for a member, unless the state is being loaded. They may leave only after <see cref="StoreAsync"/>.</summary>
+    /// <summary>
+    /// Locks records for a member; acquires nothing while the state is loading. Send the records only after <see cref="StoreAsync"/>
+    /// succeeds.
+    /// </summary>
     public (ErrorCode Error, Acquisition? Taken) Acquire(string memberId, AcquireLimits limits)
     {
         lock (_lock)
@@ -238,7 +250,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     public void Undo(Acquisition acquisition) => Change(window => window.Members.Undo(acquisition));
 
-    /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
+    /// <summary>Applies a member's acknowledgements. They are durable only after <see cref="StoreAsync"/> succeeds.</summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements) =>
         Use<ErrorCode?>(window => window.Members.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
 
@@ -251,7 +263,9 @@ public sealed class SharePartition : IOffsetWaiter
     /// Attaches consumers, and waits until this leader has loaded and stored the state. Returns false if the queue closes first. The caller
     /// must set <see cref="ConsumerHolds.ClaimsEndMs"/> when its consumers have claimed their records.
     /// </summary>
-    /// <param name="wake">Called, on any thread, when it closes, or somebody else changes what the consumers can get.</param>
+    /// <param name="wake">
+    /// Called on any thread when the queue closes, or another component changes the records available to consumers.
+    /// </param>
     public async Task<bool> AttachConsumersAsync(Action wake)
     {
         lock (_lock)
@@ -263,8 +277,8 @@ public sealed class SharePartition : IOffsetWaiter
     }
 
     /// <summary>
-    /// Runs the commands of the attached consumers on the window, at the current time. Their changes gather until somebody calls
-    /// <see cref="StoreAsync"/>, except for the marks that deliveries wait for.
+    /// Runs consumer commands on the window at the current time. Changes accumulate until <see cref="StoreAsync"/> is called, except for
+    /// delivery marks, which are stored automatically.
     /// </summary>
     public T Drive<T>(Func<DeliveryWindow, T> commands)
     {
@@ -284,7 +298,7 @@ public sealed class SharePartition : IOffsetWaiter
         }
     }
 
-    /// <summary>Reads some of the log into the window, within <see cref="Drive"/>. True if another call would read more.</summary>
+    /// <summary>Reads more log records into the window. Call inside <see cref="Drive"/>. Returns true if more remain to be read.</summary>
     public bool Fill(FillRequest request)
     {
         Invariant.Check(_lock.IsHeldByCurrentThread && _window is not null);
@@ -317,7 +331,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>Schedules a check for a reset or deletion of the state, which may happen while the group has no members.</summary>
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
-    /// <summary>The first records that wait for the dead-letter topic, by offset.</summary>
+    /// <summary>Returns up to <c>countMax</c> records waiting for the dead-letter topic, sorted by offset.</summary>
     public List<QueueNotes.DeadLetter> NextDeadLetters(int countMax) =>
         Use<List<QueueNotes.DeadLetter>>(window =>
             window.Settings.HasRouter
@@ -327,7 +341,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     public void SetInFlight(QueueNotes.StoredShipment? shipment) => Change(window => window.Dead.InFlight = shipment);
 
-    /// <summary>Archives dead records and ends their shipment, in one write.</summary>
+    /// <summary>Archives dead records and clears their in-flight shipment in the same state write.</summary>
     public void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters) =>
         Change(window =>
         {
@@ -335,7 +349,7 @@ public sealed class SharePartition : IOffsetWaiter
             letters.ForEach(letter => window.CompleteArchiving(letter.Offset, (DeathReason)letter.Reason, haveDeadLetters));
         });
 
-    /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
+    /// <summary>Waits until all changes so far are stored. After an error, it is unknown whether they were stored.</summary>
     public async Task<ErrorCode> StoreAsync()
     {
         long needed;
@@ -382,8 +396,8 @@ public sealed class SharePartition : IOffsetWaiter
     private bool HasChanges(DeliveryWindow window) => window.HasChanges || InFlight != _written.Notes!.InFlight;
 
     /// <summary>
-    /// The next write to the coordinator: the changed ranges, with the start offset and the counts. If nothing has changed it is null, or
-    /// from time to time an empty write, which only checks that this leader is not fenced.
+    /// Builds the next state write: the changed ranges, start offset and counts. Returns null if nothing changed, except for a periodic
+    /// empty write that detects fencing.
     /// </summary>
     private ShareState? NextChange(DeliveryWindow window)
     {
@@ -430,7 +444,7 @@ public sealed class SharePartition : IOffsetWaiter
             window.Shrink(keptCount: HasSurplus ? _feeder.AffordableCount(window) : int.MaxValue);
     }
 
-    /// <summary>The notes from which the group gets its status.</summary>
+    /// <summary>Builds the stored notes from which the group's status is derived.</summary>
     private QueueNotes DescribeUse(DeliveryWindow window)
     {
         var settings = window.Settings;
@@ -483,7 +497,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     private bool WaitsForRecords(DeliveryWindow window) => IsResting(window) && window is { AvailableCount: 0, HasRoom: true };
 
-    /// <summary>Brings the window to the current time and settings.</summary>
+    /// <summary>Updates the window with the current time and settings.</summary>
     private DeliveryWindow Advance(DeliveryWindow window)
     {
         Invariant.Check(_writeCount - _stored.Current is 0 or 1 && _written.Notes is not null);
@@ -548,5 +562,5 @@ public sealed class SharePartition : IOffsetWaiter
     }
 }
 
-/// <summary>The records of a share partition by state. See <see cref="QueueNotes"/>.</summary>
+/// <summary>A share partition's record counts by state, for metrics. See <see cref="QueueNotes"/>.</summary>
 public sealed record QueueFigures(long Available, long Acquired, long Waiting, long Dead, long OldestAgeMs);

@@ -6,7 +6,9 @@ using LogCluster.Node.Runtime;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>The share partitions that this node leads. A fetch or the <see cref="QueueStarter"/> loads one. Thread-safe.</summary>
+/// <summary>
+/// The share partitions that this node leads, loaded on demand by a fetch or the <see cref="QueueStarter"/>. Thread-safe.
+/// </summary>
 public sealed class SharePartitionTable(PartitionTable partitions, QueueServices services)
 {
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
@@ -14,7 +16,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
 
-    /// <summary>The same share partitions by their keys, so that a fetch finds an open one without the lock.</summary>
+    /// <summary>The share partitions indexed by key, for lock-free lookup by fetches.</summary>
     private readonly ConcurrentDictionary<ShareKey, SharePartition> _byKey = new();
     private bool _isStopped;
     private Task? _watch;
@@ -37,7 +39,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     /// <summary>Begins to load a share partition, unless it is loaded or this node does not lead it.</summary>
     public void Load(ShareKey key) => _ = Open(key);
 
-    /// <summary>Has a loaded share partition check whether its state was reset or deleted.</summary>
+    /// <summary>Schedules a check of whether a loaded share partition's state was reset or deleted.</summary>
     public void Verify(ShareKey key) => _byKey.GetValueOrDefault(key)?.Verify();
 
     /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
@@ -100,7 +102,8 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     }
 
     /// <summary>
-    /// Runs one loop of a share partition, which closes when any of its loops ends. It is reloaded while there is a state to lead.
+    /// Runs one background loop of a share partition, and closes the partition when the loop exits. The partition is reloaded if its state
+    /// exists and this node still leads it.
     /// </summary>
     private void Run(SharePartition queue, Func<Task> loop) =>
         RunAsync(queue, loop)

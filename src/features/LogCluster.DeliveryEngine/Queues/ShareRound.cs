@@ -11,8 +11,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// One request of a share session: it acknowledges, then acquires, and then waits until both are stored, which mostly takes one write.
-/// Belongs to that request.
+/// Processes one share session request: acknowledges records, acquires records, and waits until both changes are stored, usually in one
+/// write. Only that request may use the instance.
 /// <para>
 /// Invariants: it acquires from a partition at most once. It completes once, and then has delivered or undone each acquisition. Records
 /// leave only after their delivery is stored.
@@ -26,13 +26,13 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>The interval at which a waiting fetch checks that its client is still connected.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>Checks access and quotas, and counts the traffic.</summary>
+    /// <summary>The node services for authorization, quotas and traffic metrics.</summary>
     private readonly RecordContext _node;
 
-    /// <summary>Owns the session, and finds the queues of its group.</summary>
+    /// <summary>The session manager, which owns the session and looks up the group's queues.</summary>
     private readonly ShareSessions _sessions;
 
-    /// <summary>Says which partitions exist, also on other brokers.</summary>
+    /// <summary>The cluster metadata, used to check that a partition exists on any broker.</summary>
     private readonly MetadataCache _metadata;
 
     /// <summary>The sender of this request.</summary>
@@ -41,13 +41,13 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>The share session, which outlives the round. Another thread may close it at any time.</summary>
     private readonly ShareSession _session;
 
-    /// <summary>The parts of the response, in its order.</summary>
+    /// <summary>The per-partition results, in response order.</summary>
     private readonly SortedDictionary<TopicIdPartition, ShareOutcome> _outcomes = [];
 
     /// <summary>The monitors that announce new records, each with its value before the last attempt to acquire.</summary>
     private readonly List<(SharePartition Queue, long Offers, long HighWatermark)> _watched = [];
 
-    /// <summary>Advances when one of those monitors does.</summary>
+    /// <summary>Signalled when any monitor in <c>_watched</c> advances.</summary>
     private readonly AsyncSignal _wakes;
 
     /// <summary>The settings of the group; null until the round has opened a queue.</summary>
@@ -75,7 +75,7 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>How long the member holds the records that it acquires.</summary>
     public int LockMs => (_settings ?? _sessions.SettingsOf(_session)).LockMs;
 
-    /// <summary>The partitions that the request named, and those with records or an error.</summary>
+    /// <summary>The results by topic, for requested partitions and partitions with records or an error.</summary>
     public IEnumerable<IGrouping<Uuid, ShareOutcome>> Outcomes => _outcomes.Values.GroupBy(outcome => outcome.Id.TopicId);
 
     /// <summary>Adds a partition to the session.</summary>
@@ -112,7 +112,7 @@ public sealed class ShareRound : IOffsetWaiter
     /// Acquires records, waiting until a partition has records or an error. The client's quota may lower the limit of bytes.
     /// </summary>
     /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
-    /// <param name="completeNow">Ends the wait as its timeout would.</param>
+    /// <param name="completeNow">Stops the wait early, as if it had timed out.</param>
     public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken completeNow = default)
     {
         limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
@@ -152,7 +152,7 @@ public sealed class ShareRound : IOffsetWaiter
 
     public void Signal(WaitOutcome outcome) => _wakes.Set();
 
-    /// <summary>Registers for records that are released or appended after the last attempt.</summary>
+    /// <summary>Subscribes to notifications of records released or appended since the last acquire attempt.</summary>
     private List<IDisposable?> Watch()
     {
         var watches = new List<IDisposable?>(2 * _watched.Count);
@@ -274,16 +274,16 @@ public sealed class ShareRound : IOffsetWaiter
         _outcomes.TryGetValue(id, out var known) ? known : _outcomes[id] = new ShareOutcome(id);
 }
 
-/// <summary>The part of one partition in a <see cref="ShareRound"/>.</summary>
+/// <summary>The result of a <see cref="ShareRound"/> for one partition.</summary>
 public sealed record ShareOutcome(TopicIdPartition Id)
 {
-    /// <summary>Why the member can fetch nothing here.</summary>
+    /// <summary>The fetch error for this partition.</summary>
     public ErrorCode Error { get; set; }
 
-    /// <summary>Why its acknowledgements were refused, or may not be stored.</summary>
+    /// <summary>The error if the acknowledgements were rejected, or might not have been stored.</summary>
     public ErrorCode AcknowledgeError { get; set; }
 
-    /// <summary>The queue that has applied its acknowledgements; null without any.</summary>
+    /// <summary>The queue that applied the acknowledgements; null if there were none.</summary>
     internal SharePartition? Acknowledged { get; set; }
 
     /// <summary>The task that stores the acknowledgements, if it started before the wait for records.</summary>
@@ -292,12 +292,12 @@ public sealed record ShareOutcome(TopicIdPartition Id)
     /// <summary>The queue that supplied <see cref="Taken"/>. After a reload, it differs from <c>Acknowledged</c>.</summary>
     internal SharePartition? Source { get; set; }
 
-    /// <summary>The lock on the records for the response; null without any.</summary>
+    /// <summary>The lock on the records in the response; null if none were acquired.</summary>
     internal Acquisition? Taken { get; set; }
 
     /// <summary>The batches of the acquired records, or excerpts of them.</summary>
     public RecordData Records { get; set; } = RecordData.Empty;
 
-    /// <summary>The offsets in those batches that the member holds.</summary>
+    /// <summary>The offset ranges within <c>Records</c> that the member acquired.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Acquired { get; set; } = [];
 }

@@ -33,11 +33,13 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     private readonly ConcurrentDictionary<(string GroupId, string MemberId), ShareSession> _sessions = new();
     private readonly HashSet<Connection> _watched = [];
 
-    /// <summary>Checks that the client may be a member of the group; null if it may. <see cref="Begin"/> checks it too.</summary>
+    /// <summary>
+    /// Authorizes the client as a group member. Returns the denial, or null if allowed. <see cref="Begin"/> performs the same check.
+    /// </summary>
     public Fault? CheckAccess(in Client client, string? groupId) => node.Authorizer.AccessOf(client).CheckGroupMember(groupId ?? "");
 
     /// <summary>
-    /// Begins the next request of a session, or opens one. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,
+    /// Begins a request in an existing share session, or opens a new session. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,
     /// SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
     /// </summary>
     /// <param name="epoch">Null uses an existing session without checking or advancing its epoch.</param>
@@ -84,7 +86,9 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     }
 
     /// <summary>Closes a session, and releases the member's records.</summary>
-    /// <param name="mayStillWork">It has only lost its connection. Where keys are ordered, its locks then run to their end.</param>
+    /// <param name="mayStillWork">
+    /// Whether the member only lost its connection. With key ordering, its locks then remain until they expire.
+    /// </param>
     internal void End(ShareSession session, bool mayStillWork)
     {
         lock (_lock)
@@ -153,7 +157,9 @@ internal sealed record ShareSession(string GroupId, string MemberId, Principal P
 
     public ImmutableSortedSet<TopicIdPartition> Partitions => _partitions;
 
-    /// <summary>The first partition that gave records to the last fetch that got any. The next fetch begins after it.</summary>
+    /// <summary>
+    /// The first partition that supplied records to the last non-empty fetch. The next fetch starts after this partition.
+    /// </summary>
     public TopicIdPartition? LastServedFirst { get; set; }
 
     public bool IsEnded { get; set; }

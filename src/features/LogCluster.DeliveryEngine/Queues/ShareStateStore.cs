@@ -4,14 +4,14 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Accesses the state of a <see cref="SharePartition"/> at its coordinator. It loads that state into a window once, and then carries the
-/// writes. One call at a time; any thread may read the properties.
+/// Loads and writes the state of a <see cref="SharePartition"/> through its coordinator. The state is loaded once. Calls must not overlap,
+/// but any thread may read the properties.
 /// </summary>
 internal sealed class ShareStateStore(SharePartition queue, QueueServices services)
 {
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The last write of the former leader.</summary>
+    /// <summary>The state epoch and serial number of the former leader's last write.</summary>
     private (int StateEpoch, long Serial) _loaded = (-1, -1);
 
     public LeaderEpoch Epoch { get; } = queue.Source.Leadership.Epoch;
@@ -19,10 +19,10 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     /// <summary>The serial number of this leader's first write.</summary>
     public long FirstSerial { get; private set; }
 
-    /// <summary>Holders may have records below this offset from a former leader; -1 if there was none.</summary>
+    /// <summary>The offset below which a former leader may have delivered records; -1 if there was no former leader.</summary>
     public long InheritedEndOffset { get; private set; }
 
-    /// <summary>The highest start offset that it has written.</summary>
+    /// <summary>The highest start offset written to the coordinator.</summary>
     public long StartOffset { get; private set; }
 
     /// <summary>Whether the same write may succeed later.</summary>
@@ -31,7 +31,9 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     public bool WasLastWrittenBy(MarksHandover former) =>
         former.StateEpoch == _loaded.StateEpoch && former.FirstSerial <= _loaded.Serial && _loaded.Serial <= former.LastSerial;
 
-    /// <summary>Returns the window, and the state on which the first write builds. After an error the window is null.</summary>
+    /// <summary>
+    /// Loads the stored state, and returns a delivery window and the base state for the first write. The window is null on error.
+    /// </summary>
     public async Task<(ErrorCode Error, DeliveryWindow? Window, ShareState Base)> LoadAsync()
     {
         var (groupId, log) = (queue.Key.GroupId, queue.Source.Log);
@@ -87,8 +89,8 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     private static long LastSerialOf(ShareState loaded) => (loaded.Notes?.Serial ?? 0) + 1;
 
     /// <summary>
-    /// Returns whether a missing state is unexpected. A declared queue restores its own state; its deletion removes the state, the group,
-    /// then the topic.
+    /// Returns whether a missing state is unexpected. Declared queues are exempt: they recreate their own state, and deletion removes it
+    /// before the group and topic.
     /// </summary>
     private bool MustHaveState() =>
         services.Image.FindTopic(queue.Key.Partition.TopicId) is { } topic
@@ -111,7 +113,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     }
 
     /// <summary>Creates the delivery window from a loaded state.</summary>
-    /// <param name="endOffset">The state says nothing about the records from here on.</param>
+    /// <param name="endOffset">The offset at and above which the stored state is ignored.</param>
     private DeliveryWindow WindowOf(ShareState state, long startOffset, long endOffset)
     {
         var settings = queue.Group.Settings;
@@ -161,5 +163,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     }
 }
 
-/// <summary>The exact <see cref="DeliveryMarks"/> of a leader that has ended, and the writes that it has made.</summary>
+/// <summary>
+/// The exact <see cref="DeliveryMarks"/> that a former leader passes to its successor, with the serial number range of its writes.
+/// </summary>
 public sealed record MarksHandover(int StateEpoch, long FirstSerial, long LastSerial, List<long> Marks);

@@ -3,10 +3,12 @@ using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>Carries the locks of a queue with ordered keys to the next leader, which must not give their keys to other members.</summary>
+/// <summary>
+/// Encodes and decodes the locks of a key-ordered queue, so that the next leader does not assign locked keys to other members.
+/// </summary>
 internal static class StoredLocks
 {
-    /// <summary>The placeholder for an unknown lock holder. No member has this id, so its locks run to their end.</summary>
+    /// <summary>The placeholder for an unknown lock holder. No member has this id, so its locks remain until they expire.</summary>
     public const string UnknownMember = "";
 
     /// <summary>The longest member id that is stored, which limits the state size. Clients use ids of 22 characters.</summary>
@@ -24,7 +26,10 @@ internal static class StoredLocks
                 .Select(offsets => new QueueNotes.StoredLock { MemberId = offsets.Key, Ranges = RangesOf(offsets) }),
         ];
 
-    /// <summary>The member that holds each offset. Kafka's coordinators drop the list; then any delivered record may be held.</summary>
+    /// <summary>
+    /// Maps each locked offset to its member. Kafka coordinators do not store the lock list; without it, every delivered record counts as
+    /// locked.
+    /// </summary>
     public static Dictionary<long, string> HoldersOf(ShareState state)
     {
         var ranges = state.Notes is { ListsLocks: true } notes

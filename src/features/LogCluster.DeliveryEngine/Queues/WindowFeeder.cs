@@ -4,9 +4,9 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Decides how much of the log a <see cref="DeliveryWindow"/> gets. A window may grow to the size of the memory that is still free in the
-/// share of its user. So busy queues converge on equal parts, and leave one over (Choudhury and Hahne, "Dynamic queue length thresholds for
-/// shared-memory packet switches"). Call it under the lock of the window.
+/// Fills a <see cref="DeliveryWindow"/> from the log within a memory limit. A window may grow until its size equals its user's remaining
+/// free memory. Busy queues therefore converge on equal shares, with one share left free. See Choudhury and Hahne, "Dynamic queue length
+/// thresholds for shared-memory packet switches". Requires the window's lock.
 /// </summary>
 internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
 {
@@ -19,13 +19,17 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
     /// <summary>The read-ahead without waiting holders, so that consecutive expiries do not each require a read.</summary>
     private const int ExpiryReadAheadRecords = 64;
 
-    /// <summary>Limits the time under the lock when the log has nothing but aborted or expired records.</summary>
+    /// <summary>
+    /// The maximum number of scans per call. It bounds the lock hold time when the log contains only aborted or expired records.
+    /// </summary>
     private const int ScansPerCallMax = 8;
 
     /// <summary>Whether the last read returned nothing, so that an immediate retry is pointless.</summary>
     public bool IsStalled { get; private set; }
 
-    /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
+    /// <summary>
+    /// Returns the window capacity that memory allows: the record count at which the window's size equals the remaining free memory.
+    /// </summary>
     public int AffordableCount(DeliveryWindow window)
     {
         var count = (window.OpenCount + (memory.Budget.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
@@ -33,9 +37,9 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
     }
 
     /// <summary>
-    /// Reads part of the log, working towards the requested number of available records and all records that a former leader knew.
+    /// Performs a bounded number of log scans to make the requested records available, and to admit records tracked by a former leader.
     /// </summary>
-    /// <returns>The errors of a consumer's read.</returns>
+    /// <returns>The same error codes as a consumer fetch.</returns>
     public ErrorCode Fill(DeliveryWindow window, FillRequest request)
     {
         var (error, affordable) = (ErrorCode.None, AffordableCount(window));
@@ -69,7 +73,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
         }
     }
 
-    /// <summary>Whether another <see cref="Fill"/> would read.</summary>
+    /// <summary>Returns whether another call to <see cref="Fill"/> would read from the log.</summary>
     public bool HasWork(DeliveryWindow window, FillRequest request) => MustScan(window, request) || NextSurvey(window, request) is not null;
 
     private IBacklogSurvey? NextSurvey(DeliveryWindow window, FillRequest request) =>
@@ -81,13 +85,13 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
         && window.NextOffset < log.EndFor(window.Settings.Scan);
 }
 
-/// <summary>Says how much a caller needs in a window.</summary>
-/// <param name="Count">So many available records.</param>
-/// <param name="IsForHolder">They are about to be delivered, so it is worth reading ahead.</param>
+/// <summary>Specifies how far to fill a delivery window.</summary>
+/// <param name="Count">The required number of available records.</param>
+/// <param name="IsForHolder">Whether the records are about to be delivered, which justifies read-ahead.</param>
 /// <param name="Measures">The caller also needs <see cref="DeliveryWindow.Room"/>.</param>
 public readonly record struct FillRequest(int Count, bool IsForHolder = false, bool Measures = false)
 {
-    /// <summary>Only the next record, which expires first.</summary>
+    /// <summary>A request for only the head record, which is the first to expire.</summary>
     public static FillRequest Head { get; } = new(Count: 1);
 
     /// <summary>Receives the large batches that the fill reads; null if the caller cannot reuse them.</summary>

@@ -6,12 +6,12 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// Records the producer of a cron message, on whose behalf it repeats. Logs do not store authors, so the leader adds a header before
-/// appending.
+/// Records the producer of a cron message, whose permissions apply to each occurrence. Logs do not store authors, so the leader adds a
+/// header before appending.
 /// </summary>
 internal static class CronAuthors
 {
-    /// <summary>Limits a batch with a cron message before compression, because the leader builds it again.</summary>
+    /// <summary>The maximum uncompressed size of a batch with a cron message, because the leader must rebuild such batches.</summary>
     public const int BatchBytesMax = 16 << 20;
 
     /// <summary>
@@ -57,14 +57,16 @@ internal static class CronAuthors
     }
 }
 
-/// <summary>The result of checking the author of a cron message. The numbers are stored.</summary>
+/// <summary>The result of authorizing a cron message's author. The numeric values are persisted.</summary>
 internal enum CronAuthorization : sbyte
 {
     Allowed = 0,
 
-    /// <summary>Its author has lost WRITE on the exchange. The message stays, and repeats again when the permission is back.</summary>
+    /// <summary>
+    /// The author has lost WRITE permission on the exchange. The message is retained, and resumes when the permission is restored.
+    /// </summary>
     Suspended = 1,
 
-    /// <summary>The cluster has an authorizer, but the message names no author. It repeats all the same.</summary>
+    /// <summary>The cluster has an authorizer, but the message has no recorded author. The message still repeats.</summary>
     Ownerless = 2,
 }

@@ -7,7 +7,7 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// The records that a partition of an exchange sends to another one, because client libraries put one key into different partitions. They
+/// Builds the records relayed between partitions of an exchange, because client libraries map the same key to different partitions. They
 /// leave through an outbox whose target is the exchange itself, and so arrive exactly once and in order. There are two kinds:
 /// <code>
 /// kind          goes to                          so that
@@ -21,7 +21,7 @@ internal static class CrossPartitionRecords
     /// <summary>
     /// Creates a relayed instruction. Its value is the key of the affected messages; its own key only selects the partition.
     /// </summary>
-    /// <param name="upToMs">It spares messages that were appended later.</param>
+    /// <param name="upToMs">The latest append time of the messages that the instruction affects.</param>
     public static ExchangeMessage Instruction(
         ExchangeMessage original,
         ExchangeAction action,
@@ -76,7 +76,9 @@ internal static class CrossPartitionRecords
 
     public static bool IsRelayed(this ExchangeMessage message) => message.RelayedFrom >= 0;
 
-    /// <summary>Whether a relayed instruction concerns a pending message that has its id.</summary>
+    /// <summary>
+    /// Returns whether a relayed instruction applies to a pending message with the same id, based on key and append time.
+    /// </summary>
     public static bool Concerns(ExchangeMessage instruction, ExchangeMessage pending) =>
         pending.AppendedMs <= instruction.AppendedMs
         && pending.Key.GetValueOrDefault().Span.SequenceEqual(instruction.Value.GetValueOrDefault().Span);

@@ -54,7 +54,7 @@ internal static class ExchangeMessages
     public static ExchangeMessage Decode(ReadOnlyMemory<byte>? bytes) =>
         VersionPrefix.Decode<ExchangeMessage>(bytes ?? default) ?? throw new InvalidDataException("A stored message cannot be read.");
 
-    /// <summary>The size of key, value and headers.</summary>
+    /// <summary>Returns the total size in bytes of the message's key, value and headers.</summary>
     public static long ContentBytes(this ExchangeMessage message) =>
         (message.Key?.Length ?? 0)
         + (message.Value?.Length ?? 0)
@@ -77,7 +77,7 @@ internal static class ExchangeMessages
 
     public static string? TextOf(ReadOnlyMemory<byte>? bytes) => bytes is { } text ? Encoding.UTF8.GetString(text.Span) : null;
 
-    /// <summary>A copy with more headers that is due now, for a check-back or a dead letter.</summary>
+    /// <summary>Copies a message for a check-back or dead letter, adding headers and making the copy due immediately.</summary>
     public static ExchangeMessage With(this ExchangeMessage message, long wallClockMs, params (string Name, string Value)[] headers) =>
         new()
         {
@@ -102,10 +102,10 @@ internal static class ExchangeMessages
         };
 }
 
-/// <summary>Whether a message may be delivered, or is a half message that waits for the decision of its producer.</summary>
+/// <summary>The transaction state of an exchange message: deliverable, or awaiting its producer's commit or rollback.</summary>
 internal enum MessageState
 {
-    /// <summary>The message needs no decision, or is committed. It leaves when it is due.</summary>
+    /// <summary>The message is committed or needs no commit, and is delivered when due.</summary>
     Deliverable,
     Prepared,
 

@@ -59,6 +59,6 @@ public sealed class HeaderIndex<TBinding>
     }
 }
 
-/// <summary>Asks that a message has a header with this value.</summary>
-/// <param name="Value">Null asks only that the header is there.</param>
+/// <summary>A binding condition that requires a message header with a given value.</summary>
+/// <param name="Value">The required value, or null if the header only has to be present.</param>
 public readonly record struct HeaderCondition(string? Name, string? Value);

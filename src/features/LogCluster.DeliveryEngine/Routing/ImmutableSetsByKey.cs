@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace LogCluster.DeliveryEngine.Routing;
 
-/// <summary>Sorted sets of items by a key, such as the bindings of a direct exchange. An empty set takes no room. Immutable.</summary>
+/// <summary>An immutable map from keys to sorted sets, such as the bindings of a direct exchange. Empty sets are not stored.</summary>
 public sealed class ImmutableSetsByKey<TKey, TItem>
     where TKey : notnull
 {

@@ -13,15 +13,15 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// Reads the headers with which a producer instructs an exchange. The same code refuses a batch before its append, and reads it later.
-/// Immutable.
+/// Parses the instruction headers that producers send to an exchange. The same code validates batches before the append and interprets them
+/// afterwards. Immutable.
 /// </summary>
 public sealed class InstructionReader(string exchange, ExchangeSettings settings, int partitionCount, int recordBytesMax) : IRecordRule
 {
-    /// <summary>The end of the year 9999.</summary>
+    /// <summary>The latest supported time, in Unix milliseconds: the end of the year 9999.</summary>
     private const long TimeMsMax = 253_402_300_799_999;
 
-    /// <summary>Limits routing keys, as in AMQP, and also names of headers and cron expressions.</summary>
+    /// <summary>The maximum length of routing keys (as in AMQP), header names and cron expressions.</summary>
     private const int TextLengthMax = 255;
 
     private const int HeadersMax = 10_000;
@@ -86,7 +86,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             }
             : null;
 
-    /// <summary>The reader in the settings of a topic; null unless the topic is an exchange.</summary>
+    /// <summary>Returns the instruction reader from a partition's settings; null unless the topic is an exchange.</summary>
     public static InstructionReader? Of(PartitionSettings settings) => settings.Rule as InstructionReader;
 
     public RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed)
@@ -117,7 +117,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             : null;
     }
 
-    /// <summary>Why the exchange refuses a message, as the end of a sentence; null if it takes it.</summary>
+    /// <summary>Validates a message. Returns the rejection reason as a clause, or null if the exchange accepts the message.</summary>
     public string? FaultOf(ExchangeMessage message, int sizeBytes)
     {
         CrossPartitionRecords.Unwrap(message, exchange);
@@ -146,7 +146,10 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         }
     }
 
-    /// <summary>Sets id, due time and schedule of the message. Throws <see cref="FormatException"/> with the end of a sentence.</summary>
+    /// <summary>
+    /// Parses a message's headers, sets its id, due time and schedule, and returns its action. Throws <see cref="FormatException"/> with
+    /// the reason as a clause.
+    /// </summary>
     public ExchangeAction Read(ExchangeMessage message, long appendedMs)
     {
         if (message.Headers.Count > HeadersMax || message.Headers.Exists(header => header.Name.Length > TextLengthMax))
@@ -167,7 +170,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return action == ExchangeAction.Send && message.Cron is not null ? ExchangeAction.Replace : action;
     }
 
-    /// <summary>The bytes that duplicates share: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
+    /// <summary>
+    /// Returns a message's deduplication key: its id, plus the headers that distinguish a retry or redrive from the first attempt.
+    /// </summary>
     public byte[] IdentityOf(ExchangeMessage message)
     {
         // The last hops only show the way from the producer to this exchange. An earlier one shows that a consumer has had the message.
@@ -179,7 +184,10 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return [.. message.Id!.Value.Span, .. marks.SelectMany(mark => (byte[])[0, .. (mark.Value ?? default).Span])];
     }
 
-    /// <summary>The next time of a cron expression, in UTC; null if it is invalid or has none. A sixth field counts seconds.</summary>
+    /// <summary>
+    /// Returns the next occurrence of a cron expression in UTC; null if the expression is invalid or never recurs. Six-field expressions
+    /// include seconds.
+    /// </summary>
     public static long? NextOccurrenceMs(string cron, long afterMs)
     {
         var format = cron.Split(' ', StringSplitOptions.RemoveEmptyEntries).Length == 6 ? CronFormat.IncludeSeconds : CronFormat.Standard;
@@ -270,7 +278,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             ? time.ToUnixTimeMilliseconds() + Math.Sign(time.Ticks % TimeSpan.TicksPerMillisecond)
             : null;
 
-    /// <summary>The end of a delay. It is a millisecond later, because the time of the append is rounded down.</summary>
+    /// <summary>
+    /// Returns the due time for a delay. Adds one millisecond to a nonzero delay, because the append time is rounded down.
+    /// </summary>
     private static long After(long appendedMs, long delayMs) => appendedMs + (delayMs == 0 ? 0 : Math.Min(delayMs, TimeMsMax) + 1);
 
     private static ExchangeHop? HopOf(ExchangeMessage.Header header) =>

@@ -3,9 +3,9 @@ using System.Collections.Immutable;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// The bindings of a topic exchange, as a trie of their words. A star takes one word, and a hash any number. A match follows all possible
-/// branches at once, word by word, as one simulates an NFA. So many hashes in a pattern cause no backtracking. Immutable: a change copies
-/// only the branches of its pattern.
+/// Matches routing keys against topic exchange bindings, using a trie of words. <c>*</c> matches one word, and <c>#</c> matches zero or
+/// more. Matching follows all branches at once, like an NFA simulation, so it never backtracks. Immutable: a change copies only its
+/// pattern's branches.
 /// </summary>
 public sealed class PatternTree<TBinding>
 {
@@ -35,7 +35,7 @@ public sealed class PatternTree<TBinding>
     /// <summary>Removes a binding that was added with this pattern.</summary>
     public PatternTree<TBinding> Without(string pattern, TBinding binding) => Change(pattern, bindings => bindings.Remove(binding));
 
-    /// <summary>Adds each binding that matches any of the keys once. Stops at the work limit.</summary>
+    /// <summary>Adds the bindings that match any of the keys to <c>matches</c>, without duplicates. Stops at the work limit.</summary>
     public void Match(List<string> keys, List<TBinding> matches, RoutingWork work)
     {
         var reached = keys is [var only]
@@ -119,7 +119,7 @@ public sealed class PatternTree<TBinding>
             };
 
         /// <summary>Returns a copy of this branch with the child for a word replaced.</summary>
-        /// <param name="child">Null removes it.</param>
+        /// <param name="child">The new child, or null to remove the existing child.</param>
         public Branch With(string word, Branch? child) =>
             word switch
             {

@@ -6,10 +6,14 @@ using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Routing;
 
-/// <summary>Finds the targets of a message in an exchange topic, with the same indexes as an exchange of AMQP. Immutable.</summary>
+/// <summary>
+/// Finds the target topics of a message sent to an exchange topic, using the same binding indexes as AMQP exchanges. Immutable.
+/// </summary>
 public sealed class Router(ExchangeSettings settings)
 {
-    /// <summary>The limit of the <see cref="RoutingWork"/> for a message. It is low, because a turn routes hundreds at once.</summary>
+    /// <summary>
+    /// The maximum <see cref="RoutingWork"/> steps per message. The limit is low because one turn routes hundreds of messages.
+    /// </summary>
     public const int StepsMax = 50_000;
 
     private const string MatchAny = "x-match=any";
@@ -31,8 +35,8 @@ public sealed class Router(ExchangeSettings settings)
     public static string KeyOf(ExchangeMessage message) =>
         Encoding.UTF8.GetString((message.Find(QueueHeaders.RoutingKey) ?? message.Key ?? default).Span);
 
-    /// <summary>The topics that get a message, in the order of their bindings: each one once, however many of its bindings match.</summary>
-    /// <returns>None if the work is exceeded.</returns>
+    /// <summary>Returns the distinct target topics of a message, in binding order.</summary>
+    /// <returns>An empty array if the work limit is exceeded.</returns>
     public string[] TargetsOf(ExchangeMessage message, RoutingWork work)
     {
         var targets = _all;
@@ -50,7 +54,9 @@ public sealed class Router(ExchangeSettings settings)
         return targets.Length == 0 && settings.AlternateTopic is { } alternate ? [alternate] : targets;
     }
 
-    /// <summary>Indexes the bindings, and returns the search in that index. Null for a fanout, which needs none.</summary>
+    /// <summary>
+    /// Indexes the bindings, and returns a function that matches messages against the index. Returns null for a fanout exchange.
+    /// </summary>
     private static Action<ExchangeMessage, List<int>, RoutingWork>? IndexOf(ExchangeSettings settings)
     {
         var patterns = settings.Bindings.Select((binding, place) => (Pattern: binding.Pattern ?? "", Place: place)).ToList();
@@ -86,7 +92,7 @@ public sealed class Router(ExchangeSettings settings)
     private static HeaderCondition ConditionOf(string pair) =>
         pair.Split('=', 2) is [var name, var value] ? new(name, value) : new(null, pair);
 
-    /// <summary>Decodes only the headers that some binding names. Of several with one name the last counts.</summary>
+    /// <summary>Decodes the headers that the bindings refer to. If a name is repeated, the last header wins.</summary>
     private static IEnumerable<(string Name, string? Value)> HeadersOf(ExchangeMessage message, HashSet<string> names) =>
         Enumerable
             .Reverse(message.Headers)

@@ -20,7 +20,7 @@ public sealed class RoutingThrottle(TimeProvider time)
 
     private readonly Lock _lock = new();
 
-    /// <summary>The monotonic time at which each payer's charged work is paid off.</summary>
+    /// <summary>The monotonic time at which each payer's routing debt reaches zero.</summary>
     private readonly QuotaAccounts<StrongBox<double>> _paidAtMs = new(() => new(), (paid, monotonicMs) => paid.Value < monotonicMs);
 
     /// <summary>Charges routing work to a payer, and returns the throttle time in milliseconds.</summary>

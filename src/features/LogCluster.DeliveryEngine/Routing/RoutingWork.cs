@@ -1,8 +1,8 @@
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// Counts and bounds the work of routing one message. A step is a look at one binding or branch, and takes some ten nanoseconds. Steps
-/// stand in for time, so that every node comes to the same result. Not thread-safe.
+/// Counts and limits the work of routing one message. One step examines one binding or trie branch, in roughly ten nanoseconds. Counting
+/// steps instead of time gives the same result on every node. Not thread-safe.
 /// </summary>
 public sealed class RoutingWork(long stepsMax)
 {
@@ -18,7 +18,9 @@ public sealed class RoutingWork(long stepsMax)
     /// <summary>Whether matching stopped at the work limit. Its result is then incomplete and must not be used.</summary>
     public bool IsExceeded => _steps > stepsMax;
 
-    /// <summary>The steps beyond those that any message may take; see <see cref="RoutingThrottle"/>.</summary>
+    /// <summary>
+    /// The number of steps above the free per-message allowance, which <see cref="RoutingThrottle"/> charges to the publisher.
+    /// </summary>
     public long ChargedSteps => Math.Max(0, _steps - FreeSteps) + Math.Max(0, _selectorSteps - stepsMax);
 
     /// <summary>Counts steps. Returns false if the limit is exceeded, and the caller must stop.</summary>
@@ -28,8 +30,8 @@ public sealed class RoutingWork(long stepsMax)
     public bool TryRead(int bytes) => TrySpend(1 + (bytes / ReadCostDivisor));
 
     /// <summary>
-    /// Counts the evaluation of a selector. Subscribers cause this work, so it fails no message, and only its excess over the limit is
-    /// charged to the publisher.
+    /// Counts the steps of a selector evaluation. Subscribers cause this work, so it never fails a publish. The publisher is charged only
+    /// for steps above the limit.
     /// </summary>
     public void AddSelector(long steps) => _selectorSteps += steps;
 }

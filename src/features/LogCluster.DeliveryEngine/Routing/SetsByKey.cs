@@ -1,6 +1,6 @@
 namespace LogCluster.DeliveryEngine.Routing;
 
-/// <summary>Sets of items by a key, such as the bindings that lead to a queue. An empty set takes no room. Not thread-safe.</summary>
+/// <summary>A map from keys to sets, such as the bindings of each queue. Empty sets are not stored. Not thread-safe.</summary>
 public sealed class SetsByKey<TKey, TItem>
     where TKey : notnull
 {

@@ -13,12 +13,10 @@ using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Shipping;
 
-/// <summary>
-/// A topic that the cluster writes to. It predicts which records the topic rejects, so that they do not fail a whole batch.
-/// </summary>
+/// <summary>A target topic for shipments. Predicts which records the topic would reject, so that they do not fail a whole batch.</summary>
 internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
 {
-    /// <summary>The room for the records of one batch.</summary>
+    /// <summary>The maximum bytes of records in one batch, excluding the batch header.</summary>
     public int BatchBytesMax =>
         Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
 
@@ -28,15 +26,15 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             one.Leader != NodeId.None && one.InSyncReplicas.Length >= Math.Min(Settings.MinInSyncReplicas, one.Replicas.Length)
         );
 
-    /// <summary>The topic with its settings in this image; null if it does not exist.</summary>
+    /// <summary>Looks up a topic and its settings in a metadata image. Returns null if the topic does not exist.</summary>
     public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
         image.FindTopic(name) is { } topic
             ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
             : null;
 
-    /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
-    /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
-    /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
+    /// <summary>Adapts a record to the topic: compresses an oversized record, and adds a key if the topic requires keys.</summary>
+    /// <param name="spareKey">A unique key for a keyless dead letter, so that compaction retains it. Null leaves the key unchanged.</param>
+    /// <returns>The adapted record, and the rejection reason as a clause. The reason is null if the topic accepts the record.</returns>
     public (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
     {
         if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
@@ -51,7 +49,9 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
         return rules.Compresses && FindCodec(record) is { } codec ? (record with { Codec = codec }, null) : (record, WaitReasons.TooLarge);
     }
 
-    /// <summary>Sets the codec of a record's batch, unless the topic has its own, or the record could outgrow the batch.</summary>
+    /// <summary>
+    /// Sets the compression codec for a record's batch, unless the topic specifies a codec or compression could overflow the batch.
+    /// </summary>
     public OutgoingRecord Compress(OutgoingRecord record, CompressionCodec codec) =>
         Settings.Validation.Codec is null && record.SizeBytesMax <= BatchBytesMax / 2 && CodecSupport.FindProblem(codec) is null
             ? record with
@@ -60,7 +60,10 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             }
             : record;
 
-    /// <summary>The first codec with which the record fits a batch of its own. Every consumer reads gzip, but zstd finds more.</summary>
+    /// <summary>
+    /// Returns the first codec with which the record fits in one batch, or null. Tries gzip, which every consumer supports, before the
+    /// stronger zstd.
+    /// </summary>
     private CompressionCodec? FindCodec(OutgoingRecord record)
     {
         CompressionCodec[] codecs = Settings.Validation.Codec is { } only

@@ -21,7 +21,7 @@ public sealed class InternalProducer(
 {
     private const int RetryPauseMs = 200;
 
-    /// <summary>Checks owner permissions for the work that precedes a write.</summary>
+    /// <summary>The guard that checks an owner's permissions while a write is being prepared.</summary>
     public OwnerGuard Owners => owners;
 
     public MetadataImage Image => replication.Image;
@@ -73,15 +73,15 @@ public interface IInternalProducer
     /// <summary>Allocates a producer id. Returns null, after a backoff, if no controller responds.</summary>
     Task<long?> TryBeginAsync();
 
-    /// <summary>Makes one attempt with acks=all, and returns the error of that Produce.</summary>
+    /// <summary>Sends a batch once with acks=all, and returns the Produce error code.</summary>
     Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt);
 }
 
-/// <summary>The circumstances of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
-/// <param name="Owner">Null sends with the permissions of the node.</param>
+/// <summary>The context of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
+/// <param name="Owner">The user whose permissions apply, or null to use the node's permissions.</param>
 public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry);
 
-/// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>
+/// <summary>A record to send through an <see cref="InternalProducer"/>. A null timestamp is replaced with the current time.</summary>
 public sealed record OutgoingRecord(
     ReadOnlyMemory<byte>? Key,
     ReadOnlyMemory<byte>? Value,
@@ -89,11 +89,12 @@ public sealed record OutgoingRecord(
     long? TimestampMs = null
 )
 {
-    /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
+    /// <summary>The bytes reserved for a record's length and delta fields, or for the length fields of three headers.</summary>
     private const int OverheadBytes = 30;
 
     /// <summary>
-    /// The compression codec of a batch that begins with this record. A record that fits its target only compressed travels alone.
+    /// The compression codec of a batch that begins with this record. A record that fits its target only compressed is sent in its own
+    /// batch.
     /// </summary>
     public CompressionCodec Codec { get; init; }
 

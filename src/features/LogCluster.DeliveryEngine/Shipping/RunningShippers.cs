@@ -19,7 +19,7 @@ public sealed class RunningShippers(TimeProvider time)
     /// <summary>Whether the node is shutting down, so that no shipper may plan another shipment.</summary>
     public bool IsDraining => _isDraining;
 
-    /// <summary>Completes when all shippers have ended, or after a short time.</summary>
+    /// <summary>Stops new shipments, and waits up to <c>DrainTimeMax</c> for the running shippers to finish.</summary>
     public async Task DrainAsync()
     {
         _isDraining = true;

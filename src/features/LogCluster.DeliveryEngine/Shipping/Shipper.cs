@@ -20,8 +20,8 @@ namespace LogCluster.DeliveryEngine.Shipping;
 /// the target misses a sequence    numbers it again under a new producer id: the target has lost earlier batches, so it lacks this one
 /// of anything else                repeats it unchanged, because an earlier attempt may have succeeded
 /// </code>
-/// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
-/// One call at a time.
+/// The guarantee holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
+/// Calls must not overlap.
 /// </summary>
 public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
 {
@@ -31,18 +31,20 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The producer id for new batches. Each leader has its own. If a power loss has taken plans from the source, old sequences would drop
-    /// new records.
+    /// The producer id and sequence numbers for new batches. Each leader uses a new id, because sequences reused after a power loss would
+    /// make new records look like duplicates.
     /// </summary>
     private Sequences? _sequences;
 
-    /// <summary>The shipment that the source has stored, with the batches that are not confirmed.</summary>
+    /// <summary>The stored shipment, reduced to the batches that the target has not acknowledged yet.</summary>
     private Shipment? _shipment;
 
-    /// <summary>Limits the next plan. A refusal halves it, and it grows again with each shipment that arrives.</summary>
+    /// <summary>The record limit for the next shipment. It is halved after a rejection, and grows after each successful shipment.</summary>
     private int _recordsMax = int.MaxValue;
 
-    /// <summary>The last owner of the source. A shipment does not get the permissions of the node when its setting is removed.</summary>
+    /// <summary>
+    /// The source's last known owner. It is retained so that removing the owner's setting cannot give a shipment the node's permissions.
+    /// </summary>
     private Sender? _owner;
 
     /// <summary>Whether this shipper has already sent the current shipment.</summary>
@@ -82,7 +84,9 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
         return results;
     }
 
-    /// <summary>Applies the results of an attempt, and prepares the next. Returns the pause before it; null if all is done.</summary>
+    /// <summary>
+    /// Applies the results of a send attempt, and prepares the next attempt. Returns the backoff, or null if no work remains.
+    /// </summary>
     private TimeSpan? Step(List<ErrorCode> results, Sequences sequences)
     {
         if (_shipment is null)
@@ -215,8 +219,7 @@ public class ShippingRules
     public static readonly ShippingRules Default = new();
 
     /// <summary>
-    /// Whether a new leader repeats a stored shipment as it is. Only the same producer id and sequence let a target recognise records that
-    /// it has already.
+    /// Whether a new leader resends a stored shipment unchanged. The target detects duplicates only by producer id and sequence number.
     /// </summary>
     public virtual bool RepeatsSequences => true;
 

@@ -5,10 +5,10 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>
-/// Lets asynchronous work, such as a shipper, change an exchange or a queue: its steps run inside the next turn, and share the commit of
-/// that turn. Thread-safe.
+/// Queues callbacks (steps) through which asynchronous work, such as a shipper, changes an exchange or queue. Steps run in the next turn,
+/// and are committed with that turn. Thread-safe.
 /// </summary>
-/// <param name="wake">Asks for another turn.</param>
+/// <param name="wake">Requests another turn.</param>
 public sealed class TurnSteps(TimeProvider time, Action wake)
 {
     private readonly Lock _lock = new();

@@ -10,8 +10,8 @@ using LogCluster.Storage;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// Keeps blobs of any size in the control records of a partition that this node leads. They replicate and move with it, and consumers
-/// skip them. A blob is a chain of fragments, and the offset of the last one is its address. Throws <see cref="IOException"/>.
+/// Stores blobs of any size in the control records of a partition that this node leads. Blobs replicate and move with the partition, and
+/// consumers skip them. A blob is a chain of fragments, addressed by the last fragment's offset. Throws <see cref="IOException"/>.
 /// <code>
 /// offset 40: [-1 | first bytes]   offset 42: [40 | more bytes]   offset 43: [42 | last bytes]   address: 43
 /// </code>
@@ -21,20 +21,22 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
 {
     public const long NoAddress = -1;
 
-    /// <summary>The memory of a decoded entry beside its value.</summary>
+    /// <summary>The memory overhead in bytes of a decoded entry, excluding its value.</summary>
     private const int EntryBytes = 72;
     private const int CompressedBytesMin = 1 << 10;
 
     private static int FragmentBytesMax => Knob.Of(256 << 10, min: 256);
 
-    /// <summary>The memory of large pages and values. Its owner ends the turns.</summary>
+    /// <summary>
+    /// The arena that provides memory for large pages and values. The store's owner must release the leases after each turn.
+    /// </summary>
     public BufferArena Memory { get; init; } = new();
 
     public long StartOffset => partition.Log.LogStartOffset;
 
     public long EndOffset => partition.Log.LogEndOffset;
 
-    /// <summary>The number of records that it has appended.</summary>
+    /// <summary>The number of records that this instance has appended.</summary>
     public long AppendedCount { get; private set; }
 
     /// <summary>The compression codec for subsequent fragments. Small fragments are not compressed.</summary>
@@ -88,7 +90,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         return blob;
     }
 
-    /// <summary>Drops a page that is not needed again. In the cache it would survive collections, and so prolong their pauses.</summary>
+    /// <summary>Evicts a page that is no longer needed from the cache, where it would prolong garbage collection pauses.</summary>
     public void Evict(long address) => cache.Remove((this, address));
 
     /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>
@@ -119,7 +121,10 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         }
     }
 
-    /// <summary>Pushes the fragments of a blob, last to first, and returns the offset of the first; null if any is deleted.</summary>
+    /// <summary>
+    /// Reads a blob's fragments onto a stack, last fragment first. Returns the first fragment's offset, or null if any fragment was
+    /// deleted.
+    /// </summary>
     private long? ReadFragments(long address, Stack<PooledBuffer> fragments)
     {
         var firstOffset = address;
@@ -145,7 +150,9 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         return firstOffset;
     }
 
-    /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>
+    /// <summary>
+    /// Returns the address of the last complete root below an offset. Searches backwards in growing steps to minimize reads.
+    /// </summary>
     public long FindLastRoot(long belowOffset)
     {
         var found = NoAddress;

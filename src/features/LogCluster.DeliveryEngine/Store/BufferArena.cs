@@ -7,7 +7,7 @@ namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
 /// Leases pooled memory for the large pages and values of a store, until the current turn ends (decision 0035). Code within a turn
-/// therefore never releases anything. Whatever outlives the turn takes its own lease with <see cref="BodyPool.Retain"/>. Not thread-safe.
+/// therefore never releases anything. To use memory after the turn, call <see cref="BodyPool.Retain"/>. Not thread-safe.
 /// </summary>
 /// <param name="pool">Null allocates ordinary arrays, for a store that does not work in turns.</param>
 public sealed class BufferArena(BodyPool? pool = null)
@@ -15,7 +15,7 @@ public sealed class BufferArena(BodyPool? pool = null)
     private readonly List<ReadOnlyMemory<byte>> _leases = [];
     private long _leasedBytes;
 
-    /// <summary>The leased pages of this turn, by address. The node's cache would outlive their memory.</summary>
+    /// <summary>The pages leased in this turn, by address. They bypass the node's cache, which would outlive their memory.</summary>
     internal Dictionary<long, object> Pages { get; } = [];
 
     /// <summary>
@@ -42,7 +42,7 @@ public sealed class BufferArena(BodyPool? pool = null)
         return encoded;
     }
 
-    /// <summary>Takes over a lease that its holder no longer needs, because messages of this turn may still refer to it.</summary>
+    /// <summary>Releases a lease at the end of the turn, because messages in this turn may still reference the memory.</summary>
     public void ReleaseAtEnd(ReadOnlyMemory<byte>? bytes)
     {
         if (bytes is not { } leased || !BodyPool.IsPooled(leased))

@@ -16,15 +16,15 @@ namespace LogCluster.DeliveryEngine.Store;
 /// </summary>
 internal sealed class LogStore
 {
-    /// <summary>The memory of an entry beside its value.</summary>
+    /// <summary>The memory overhead in bytes of a changed entry, excluding its value.</summary>
     private const int ChangeCostBytes = 100;
 
     /// <summary>The cost charged per root towards the next checkpoint, which limits how many small roots a new leader reads.</summary>
     private const int RootCostBytes = 1_000;
 
     /// <summary>
-    /// The minimum checkpoint threshold per table: about eight times its list entry. A checkpoint lists all tables, so a large store
-    /// checkpoints less often.
+    /// The bytes of changes required per table before a checkpoint, about eight times the table's checkpoint entry. Checkpoints list all
+    /// tables, so larger stores write them less often.
     /// </summary>
     private const long CostPerTableBytes = 300;
 
@@ -41,7 +41,7 @@ internal sealed class LogStore
     private readonly List<StoreRoot.Change> _changes = [];
     private readonly SharedEntries _shared;
 
-    /// <summary>The shared tables since the last commit.</summary>
+    /// <summary>The runs of shared tables written since the last commit.</summary>
     private readonly List<StoreRoot.Run> _adopted = [];
 
     /// <summary>Whether this leader has committed. The first commit of a leader is a checkpoint.</summary>
@@ -52,7 +52,7 @@ internal sealed class LogStore
     private bool _wantsCheckpoint;
 
     /// <summary>Loads the store from its last commit in the log.</summary>
-    /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
+    /// <param name="belowOffset">Commits at or above this offset are ignored, and the store's next commit rolls them back.</param>
     public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;
@@ -95,7 +95,7 @@ internal sealed class LogStore
     /// <summary>Whether parts of the store were deleted, for example by retention on a Kafka leader.</summary>
     public bool IsIncomplete { get; }
 
-    /// <summary>The offset of the last root. Its changes count once the high watermark has passed it.</summary>
+    /// <summary>The offset of the last root. The root's changes are committed once the high watermark passes this offset.</summary>
     public long Address { get; private set; }
 
     /// <summary>The lowest log offset that the last root needs.</summary>
@@ -103,7 +103,7 @@ internal sealed class LogStore
 
     public BlobLog Blobs => _blobs;
 
-    /// <summary>An upper estimate of its memory, apart from the cache.</summary>
+    /// <summary>An upper estimate of the store's memory use in bytes, excluding the cache.</summary>
     public long MemoryBytes => _costSinceCheckpoint + (_trees.Count * TreeBytes) + (TableCount * TableBytes);
 
     /// <summary>The total size of the tables. A shared table counts once per tree, because a rewrite copies it for each tree.</summary>
@@ -143,7 +143,7 @@ internal sealed class LogStore
             tree.ClearMemtable();
     }
 
-    /// <summary>The tree of this name, which is empty if it is new.</summary>
+    /// <summary>Returns the named tree, creating an empty tree if necessary.</summary>
     /// <param name="isHashed">See <see cref="SortedTree.IsHashed"/>.</param>
     public SortedTree Tree(string name, bool isHashed = false)
     {
@@ -153,7 +153,7 @@ internal sealed class LogStore
         return tree;
     }
 
-    /// <summary>Moves a tree to another name, and discards the tree that had it. Call it before the first commit.</summary>
+    /// <summary>Renames a tree, replacing any tree with the new name. Call before the first commit.</summary>
     public void Rename(string name, string newName)
     {
         Invariant.Check(!_hasCommitted);
@@ -164,8 +164,8 @@ internal sealed class LogStore
     }
 
     /// <summary>Adds an entry to several trees, but stores it once. Reads find it only after <see cref="WriteShared"/>.</summary>
-    /// <param name="trees">The same array as in the last call, if they are the same trees.</param>
-    /// <param name="key">Above all keys that these trees have ever had.</param>
+    /// <param name="trees">The target trees. Reuse the previous call's array instance for the same trees.</param>
+    /// <param name="key">The entry's key, which must exceed every key that these trees have ever contained.</param>
     public void PutShared(SortedTree[] trees, StoreKey key, ReadOnlyMemory<byte> value)
     {
         _shared.Add(trees, new(key, value));
@@ -195,8 +195,8 @@ internal sealed class LogStore
         _wantsCheckpoint = true;
     }
 
-    /// <summary>Stores the changes and the owner's state, all or nothing. Each commit also takes one step of the merges.</summary>
-    /// <param name="memoryBytesMax">It writes a checkpoint when the changes since the last one take so much.</param>
+    /// <summary>Atomically stores the changes and the owner's state, and advances running merges by one step.</summary>
+    /// <param name="memoryBytesMax">The size of accumulated changes that triggers a checkpoint.</param>
     public void Commit(byte[] state, long memoryBytesMax)
     {
         WriteShared();

@@ -4,13 +4,13 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// Stores a single copy of entries that belong to several trees. Neighbouring entries for the same trees are a stretch. Its pages are
-/// written once, and each tree gets a table whose index points to the pages of its stretches. Trees with the same stretches also share that
-/// index.
+/// Stores a single copy of entries that belong to several trees. A stretch is a sequence of consecutive entries for the same trees. A
+/// stretch's pages are written once, and each tree gets a table whose index points to the pages of its stretches. Trees with the same
+/// stretches also share that index.
 /// <code>
 /// stretches   [1 2 3: a b c]  [4: a b]        a, b -> index -> pages of both        c -> index -> pages of the first
 /// </code>
-/// Readers see ordinary tables, and each tree trims its own run. So nothing counts references, and earlier releases read the format.
+/// Readers see ordinary tables, and each tree trims its own run. No reference counting is needed, and earlier releases can read the format.
 /// Not thread-safe.
 /// </summary>
 internal sealed class SharedEntries(BlobLog blobs)
@@ -22,7 +22,7 @@ internal sealed class SharedEntries(BlobLog blobs)
 
     private static int SmallTableBytes => Knob.Of(8 << 10);
 
-    /// <summary>The minimum saving that justifies sharing. Smaller copies are cheaper than a page and an index.</summary>
+    /// <summary>The minimum bytes that sharing must save. Below this threshold, copies cost less than an extra page and index.</summary>
     private static int SavedBytesMin => Knob.Of(1 << 10);
 
     private readonly List<Stretch> _stretches = [];
@@ -40,7 +40,7 @@ internal sealed class SharedEntries(BlobLog blobs)
         _stretches[^1].SizeBytes += entry.SizeBytes;
     }
 
-    /// <summary>Gives the trees their entries, and returns the runs that the next root must list.</summary>
+    /// <summary>Writes the buffered entries to their trees, and returns the runs that the next root must list.</summary>
     public List<StoreRoot.Run> Write()
     {
         var firstOffset = blobs.EndOffset;

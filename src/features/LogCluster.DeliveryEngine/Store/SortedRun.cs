@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// One run of a <see cref="SortedTree"/>: entries in ascending order, which the log holds as tables. Memory has only the list of tables.
+/// One sorted run of a <see cref="SortedTree"/>, stored as tables in the log. Only the table list is in memory.
 /// <code>
 /// run     floor, and for each table: its last key, and the address of its index      StoreRoot.Run
 ///                                        |
@@ -29,10 +29,12 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 
     public bool IsEmpty => stored.Tables.Count == 0;
 
-    /// <summary>Entries from this key on may be appended.</summary>
+    /// <summary>The lowest key that may be appended to this run.</summary>
     public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next() : Floor;
 
-    /// <summary>The run's smallest key; null if it is empty. The key is cached, so the run needs no further read until it is due.</summary>
+    /// <summary>
+    /// The run's smallest key; null if the run is empty. The key is cached to avoid further reads until its entry is due.
+    /// </summary>
     public StoreKey? FirstKey => _firstKey ??= Range(StoreKey.Min, StoreKey.Max).Select(entry => (StoreKey?)entry.Key).FirstOrDefault();
 
     private StoreKey Floor => new(stored.FloorHigh, stored.FloorLow);
@@ -58,8 +60,10 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         stored.Tables.RemoveRange(0, CountBelow(stored.Tables, Floor, LastOf));
     }
 
-    /// <summary>The entries between two keys, inclusive. If their high halves are equal, the filters save most reads.</summary>
-    /// <param name="evicts">Each page that it has read to its end leaves the cache.</param>
+    /// <summary>
+    /// Enumerates the entries between two keys, inclusive. If both keys have the same high half, Bloom filters avoid most reads.
+    /// </summary>
+    /// <param name="evicts">Whether to evict each fully read page from the cache.</param>
     public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to, bool evicts = false)
     {
         if (to < _firstKey)
@@ -85,7 +89,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         }
     }
 
-    /// <summary>The first entries, as many as one table takes.</summary>
+    /// <summary>Returns as many leading entries as fit in one table.</summary>
     public static List<StoreEntry> TakeTable(IEnumerable<StoreEntry> entries) => StoreEntry.Split(entries, TableBytes).FirstOrDefault([]);
 
     public void Append(IEnumerable<StoreEntry> entries, bool hasFilter)
@@ -101,7 +105,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         }
     }
 
-    /// <summary>Appends ascending entries to the log, and returns their part of an index.</summary>
+    /// <summary>Appends ascending entries to the log as pages, and returns the index entries for those pages.</summary>
     public static List<StoreIndex.Page> WritePages(BlobLog blobs, List<StoreEntry> entries)
     {
         var pages = new List<StoreIndex.Page>();
@@ -129,8 +133,8 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         return pages;
     }
 
-    /// <summary>Completes a table.</summary>
-    /// <param name="firstOffset">None of its pages begins below it.</param>
+    /// <summary>Completes a table by writing its index, and returns the table's descriptor.</summary>
+    /// <param name="firstOffset">A lower bound on the log offsets of the table's pages.</param>
     public static StoreRoot.Table WriteIndex(BlobLog blobs, StoreIndex index, long firstOffset, int sizeBytes) =>
         new()
         {

@@ -5,7 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// One sorted map of a <see cref="LogStore"/>, as a log-structured merge tree. A change ends all enumerations. Not thread-safe.
+/// One sorted map of a <see cref="LogStore"/>, as a log-structured merge tree. Any change invalidates running enumerations. Not
+/// thread-safe.
 /// <code>
 /// memtable  [b=2] [f=deleted]              newest: takes each Put and Delete, and a flush writes it as a run
 /// level 0   [a=1 b=1]  [c=1 f=1]           a read merges all rows, and the newest entry of a key wins
@@ -21,10 +22,10 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];
 
-    /// <summary>Tunes the tree for lookups by a hash in the high half of the key: it gets Bloom filters, and fewer runs.</summary>
+    /// <summary>Whether the tree is optimized for lookups by a hash in the key's high half, using Bloom filters and fewer runs.</summary>
     public bool IsHashed { get; set; }
 
-    /// <summary>Selects the entries that have expired. Merges drop them, so reads may or may not still find them.</summary>
+    /// <summary>The predicate that identifies expired entries. Reads may still return such entries until a merge drops them.</summary>
     public Func<StoreEntry, bool> IsObsolete { get; set; } = _ => false;
 
     /// <summary>The part of the tree that is in the log, oldest run first.</summary>
@@ -36,7 +37,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
 
     public int TableCount => Runs.Sum(run => run.Stored.Tables.Count);
 
-    /// <summary>The smallest key, which may be that of a tombstone; null without any.</summary>
+    /// <summary>The smallest key, including tombstones; null if the tree is empty.</summary>
     public StoreKey? FirstKey => Runs.Select(run => run.FirstKey).Append(_memtable.Count > 0 ? _memtable.Min.Key : null).Min();
 
     private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
@@ -58,10 +59,12 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     /// <summary>Deletes all keys up to this one, inclusive. Smaller keys may be added again.</summary>
     public void TrimThrough(StoreKey key) => Change(key, value: null, isTrim: true);
 
-    /// <summary>All entries in the order of their keys. Tombstones are among them, so that a caller can limit its work.</summary>
+    /// <summary>Enumerates all entries in key order. Tombstones are included, so that the caller can bound its work.</summary>
     public IEnumerable<StoreEntry> All() => Runs.Count == 0 ? _memtable : Range(StoreKey.Min, StoreKey.Max);
 
-    /// <summary>The entries up to this key, inclusive, for a caller that trims them next.</summary>
+    /// <summary>
+    /// Enumerates the entries up to and including a key. Evicts their pages from the cache, because the caller trims these entries next.
+    /// </summary>
     public IEnumerable<StoreEntry> Through(StoreKey key) =>
         Runs.Count == 0 ? _memtable.TakeWhile(entry => entry.Key <= key) : Range(StoreKey.Min, key, evicts: true);
 
@@ -102,7 +105,9 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         }
     }
 
-    /// <summary>Writes the memtable. Ascending keys, as of a queue or a fixed delay, extend the last run and need no merge.</summary>
+    /// <summary>
+    /// Writes the memtable to the log. Ascending keys, typical of queues and fixed delays, extend the last run and need no merge.
+    /// </summary>
     public void Flush()
     {
         Runs.RemoveAll(run => run.IsEmpty && !IsInput(run));
@@ -151,14 +156,14 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         }
     }
 
-    /// <summary>Begins to copy the runs to the end of the log, if one reaches below the offset.</summary>
+    /// <summary>Starts copying all runs to the log end if any run has data below the offset.</summary>
     public void RewriteBelow(long offset)
     {
         if (!IsMerging && Runs.Exists(run => run.Stored.Tables is [var oldest, ..] && oldest.FirstOffset < offset))
             _merges.Add(new([.. Runs], SortedRun.Create(blobs, Name, Runs[0].Stored.Level)));
     }
 
-    /// <summary>Writes one table of the smallest merge. True if that merge has ended.</summary>
+    /// <summary>Writes one output table of the smallest running merge. Returns true if that merge is complete.</summary>
     public bool StepMerge()
     {
         var merge = _merges.MinBy(merge => merge.Output.Stored.Level)!;

@@ -8,7 +8,7 @@ internal readonly record struct StoreEntry(StoreKey Key, ReadOnlyMemory<byte>? V
 {
     public int SizeBytes => (2 * sizeof(long)) + (Value?.Length ?? 0);
 
-    /// <summary>Joins sorted sequences. Of equal keys, that of the earliest sequence remains.</summary>
+    /// <summary>Merges sorted sequences. For duplicate keys, the entry from the first (newest) sequence wins.</summary>
     public static IEnumerable<StoreEntry> Merge(IEnumerable<IEnumerable<StoreEntry>> newestFirst)
     {
         var heads = new PriorityQueue<IEnumerator<StoreEntry>, (StoreKey Key, int Age)>();
@@ -30,7 +30,7 @@ internal readonly record struct StoreEntry(StoreKey Key, ReadOnlyMemory<byte>? V
         }
     }
 
-    /// <summary>Divides entries into parts of about this size. Each part ends with the entry that fills it.</summary>
+    /// <summary>Splits entries into chunks of about <c>partBytes</c>. The last entry of a chunk may exceed that size.</summary>
     public static IEnumerable<List<StoreEntry>> Split(IEnumerable<StoreEntry> entries, int partBytes)
     {
         var part = new List<StoreEntry>();
@@ -59,7 +59,9 @@ internal readonly record struct StoreKey(long High, long Low) : IComparable<Stor
 
     public static StoreKey Max => new(long.MaxValue, long.MaxValue);
 
-    /// <summary>The smallest key above this one. A property would make the generated ToString recurse without end.</summary>
+    /// <summary>
+    /// Returns the next higher key. This is a method because a property would make the generated <c>ToString</c> recurse infinitely.
+    /// </summary>
     public StoreKey Next() => new(High, Low + 1);
 
     public int CompareTo(StoreKey other) => High != other.High ? High.CompareTo(other.High) : Low.CompareTo(other.Low);

@@ -10,9 +10,8 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// AlterReplicaLogDirs 1-2 (KIP-113): moves replicas of this node between its log directories. The response says that a move has begun, and
-/// DescribeLogDirs how far it is. For a replica that is not here yet, this node notes the directory and responds with
-/// REPLICA_NOT_AVAILABLE.
+/// Handles AlterReplicaLogDirs 1-2 (KIP-113): starts moving replicas between this node's log directories. DescribeLogDirs reports the
+/// progress. For a replica that this node does not host yet, records the preferred directory and returns REPLICA_NOT_AVAILABLE.
 /// </summary>
 public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, PartitionTable partitionTable, DirectoryMoves moves)
     : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>

@@ -11,8 +11,9 @@ using LogCluster.Rules;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
-/// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
+/// Handles ApiVersions 0-5: returns the listener's APIs and the feature levels. <see cref="ApiTable"/> responds to higher versions. From
+/// version 3, clients must send a software name that is valid in metrics (KIP-511). From version 5, they may specify the expected node
+/// (KIP-1242).
 /// </summary>
 /// <param name="version">The version of this binary.</param>
 public sealed class ApiVersionsHandler(

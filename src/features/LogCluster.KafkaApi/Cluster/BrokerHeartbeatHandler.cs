@@ -15,7 +15,7 @@ namespace LogCluster.KafkaApi.Cluster;
 public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFailures failures)
     : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
 {
-    /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
+    /// <summary>The id and epoch of the broker that sends heartbeats on each connection.</summary>
     private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();
 
     /// <summary>The connections whose heartbeat awaits its response, which may require a commit.</summary>

@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// </summary>
 public static class ControllerApis
 {
-    /// <summary>Returns the handlers for clients, which ask a broker or (KIP-919) a controller.</summary>
+    /// <summary>Returns the handlers for client requests, which arrive at a broker or directly at a controller (KIP-919).</summary>
     public static IReadOnlyList<IApiHandler> ForClients(ControllerClient controller) =>
         [
             // AlterPartitionReassignments 0-1 and ListPartitionReassignments 0 (KIP-455).
@@ -80,7 +80,7 @@ public static class ControllerApis
             },
         ];
 
-    /// <summary>Returns the handlers for the other nodes of the cluster, which ask the active controller itself.</summary>
+    /// <summary>Returns the handlers for requests that cluster nodes send directly to the active controller.</summary>
     public static IReadOnlyList<IApiHandler> ForNodes(ControllerClient controller) =>
         [
             // BrokerRegistration 0-4 (KIP-631). The response has the broker's epoch; the broker stays fenced until a heartbeat asks for
@@ -156,8 +156,8 @@ public static class ControllerApis
 }
 
 /// <summary>Sends a request to the active controller and returns its response, or an error if no controller can respond.</summary>
-/// <param name="needs">The operation on the cluster that the caller must be allowed.</param>
-/// <param name="reject">Puts the error where clients of this API look for it.</param>
+/// <param name="needs">The cluster permission that the caller requires.</param>
+/// <param name="reject">Builds this API's error response.</param>
 public sealed class ControllerHandler<TRequest, TResponse>(
     AclOperation needs,
     Func<TRequest, ClientCall, Task<TResponse>> send,
@@ -166,7 +166,7 @@ public sealed class ControllerHandler<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>Creates the handler of an API between nodes, which is never forwarded.</summary>
+    /// <summary>Creates a handler for an inter-node API, whose requests are never forwarded.</summary>
     public ControllerHandler(AclOperation needs, Func<TRequest, Task<TResponse>> send, Func<TRequest, Fault, TResponse> reject)
         : this(needs, (request, _) => send(request), reject) { }
 

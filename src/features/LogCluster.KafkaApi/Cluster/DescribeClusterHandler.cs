@@ -8,8 +8,8 @@ using LogCluster.Replication.Quorum;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
-/// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
+/// Handles DescribeCluster 0-2 (KIP-700). A broker lists the brokers, optionally including fenced brokers from version 2. A controller
+/// lists the registered voters and the active controller, for clients that use <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
 public sealed class DescribeClusterHandler(
     MetadataCache metadata,

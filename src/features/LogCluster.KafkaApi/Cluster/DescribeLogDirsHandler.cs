@@ -9,16 +9,16 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// DescribeLogDirs 1-5 (KIP-113, KIP-827): the log directories of this node with the sizes of the requested logs, or of all. It omits
-/// partitions that are not here. An offline directory has only an error. A log that moves to another directory is in both, there as a
-/// future log.
+/// Handles DescribeLogDirs 1-5 (KIP-113, KIP-827): lists this node's log directories and the sizes of the requested logs, or all logs.
+/// Omits partitions that this node does not host. An offline directory reports only an error. A moving log appears in both directories, as
+/// a future log in the destination.
 /// </summary>
 /// <param name="skipsCopied">The value of <c>follower.fetch.last.tiered.offset.enable</c>.</param>
 /// <param name="storeProblem">Returns the broker-wide problem of tiered storage, or null.</param>
 public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool skipsCopied, Func<string?> storeProblem)
     : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
-    /// <summary>The first version with the size of the disk.</summary>
+    /// <summary>The first DescribeLogDirs version that reports disk capacity.</summary>
     private const short CapacityVersion = 4;
 
     protected override Admission Authorize(DescribeLogDirsRequest request, RequestContext context) =>

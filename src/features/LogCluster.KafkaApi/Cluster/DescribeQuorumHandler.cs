@@ -6,10 +6,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Cluster;
 
-/// <summary>DescribeQuorum 0-2 (KIP-595, KIP-853): answered by the leader of the metadata quorum.</summary>
+/// <summary>Handles DescribeQuorum 0-2 (KIP-595, KIP-853): returns the state of the metadata quorum, as reported by its leader.</summary>
 public sealed class DescribeQuorumHandler(ControllerClient controller) : ApiHandler<DescribeQuorumRequest, DescribeQuorumResponse>
 {
-    /// <summary>The first version with directories and nodes.</summary>
+    /// <summary>The first DescribeQuorum version that reports directory ids and node endpoints.</summary>
     private const short NodesVersion = 2;
 
     /// <summary>

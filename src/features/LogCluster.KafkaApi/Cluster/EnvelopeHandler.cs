@@ -9,8 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if that client had come to
-/// this listener. Only the APIs that Kafka's brokers forward are allowed.
+/// Handles Envelope 0 (KIP-590), in which a broker forwards a client request to the active controller. The request runs as if the client
+/// had connected directly. Only the APIs that Kafka brokers forward are allowed.
 /// </summary>
 public sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
 {

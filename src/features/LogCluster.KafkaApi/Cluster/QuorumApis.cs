@@ -7,9 +7,7 @@ using LogCluster.Replication.Quorum;
 
 namespace LogCluster.KafkaApi.Cluster;
 
-/// <summary>
-/// The APIs by which the replicas of the metadata log elect a leader and follow it. All of them are for the partition of that log alone.
-/// </summary>
+/// <summary>The Raft APIs for leader election and replication. They serve only the metadata log partition.</summary>
 public static class QuorumApis
 {
     /// <summary>The first version of Vote, BeginQuorumEpoch and EndQuorumEpoch whose response has the leader's address (KIP-853).</summary>
@@ -24,7 +22,9 @@ public static class QuorumApis
             new FetchSnapshotHandler(quorum),
         ];
 
-    /// <summary>The request's part for the metadata log; null if the request names another partition, or several.</summary>
+    /// <summary>
+    /// Returns the request's entry for the metadata log; null if the request specifies another partition or several partitions.
+    /// </summary>
     public static TPartition? Only<TTopic, TPartition>(
         List<TTopic> topics,
         Func<TTopic, string> nameOf,
@@ -34,7 +34,7 @@ public static class QuorumApis
         topics.Count == 1 && nameOf(topics[0]) == TopicNames.Metadata && partitionsOf(topics[0]) is [var only] ? only : null;
 }
 
-/// <summary>Vote 0-2 (KIP-595), from version 2 on also a pre-vote (KIP-996): a candidate asks a voter.</summary>
+/// <summary>Handles Vote 0-2 (KIP-595): grants or rejects a candidate's vote request. Version 2 adds pre-votes (KIP-996).</summary>
 public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, VoteResponse>
 {
     protected override Admission Authorize(VoteRequest request, RequestContext context) =>
@@ -55,7 +55,9 @@ public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, V
     }
 }
 
-/// <summary>BeginQuorumEpoch 0-1 (KIP-595): a new leader announces itself, from version 1 on with its address (KIP-853).</summary>
+/// <summary>
+/// Handles BeginQuorumEpoch 0-1 (KIP-595), in which a new quorum leader announces itself. Version 1 adds the leader's address (KIP-853).
+/// </summary>
 public sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<BeginQuorumEpochRequest, BeginQuorumEpochResponse>
 {
     protected override Admission Authorize(BeginQuorumEpochRequest request, RequestContext context) =>

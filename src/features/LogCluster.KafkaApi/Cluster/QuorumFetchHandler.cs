@@ -10,8 +10,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// Fetch 4-18 on a controller's listener: only the metadata log, for voters, observers and other readers (KIP-595). It waits for new
-/// records until the timeout. There are no sessions: each response is complete.
+/// Handles Fetch 4-18 on a controller listener: serves the metadata log to voters, observers and other readers (KIP-595). Waits for new
+/// records until the timeout. Fetch sessions are unsupported, so every response is a full response.
 /// </summary>
 public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRequest, FetchResponse>
 {
@@ -106,14 +106,14 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
 }
 
 /// <summary>
-/// FetchSnapshot 0-1 (KIP-630, KIP-853): a part of a snapshot of the metadata log, only from the leader. It may begin and end within a
-/// batch. The response names the leader, from version 1 on with its address.
+/// Handles FetchSnapshot 0-1 (KIP-630, KIP-853): returns a chunk of a metadata snapshot, on the leader only. Chunks need not align with
+/// batches. The response identifies the leader, including its address from version 1.
 /// </summary>
 public sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<FetchSnapshotRequest, FetchSnapshotResponse>
 {
     private const short NodeEndpointsVersion = 1;
 
-    /// <summary>The largest part, whatever the request asks for.</summary>
+    /// <summary>The maximum snapshot chunk size in bytes, regardless of the requested size.</summary>
     private static int BytesMax => Knob.Of(8 << 20, min: 256);
 
     protected override Admission Authorize(FetchSnapshotRequest request, RequestContext context) =>

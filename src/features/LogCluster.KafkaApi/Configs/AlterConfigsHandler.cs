@@ -15,8 +15,7 @@ using LogCluster.Rules;
 namespace LogCluster.KafkaApi.Configs;
 
 /// <summary>
-/// AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know
-/// loggers.
+/// Handles AlterConfigs 0-2 (KIP-133): replaces a resource's whole configuration, removing omitted keys. Broker loggers are unsupported.
 /// </summary>
 public sealed class AlterConfigsHandler(
     ControllerClient controller,
@@ -68,7 +67,9 @@ public sealed class AlterConfigsHandler(
         };
 }
 
-/// <summary>IncrementalAlterConfigs 0-1 (KIP-339): sets, removes, appends to and subtracts from single values of a resource.</summary>
+/// <summary>
+/// Handles IncrementalAlterConfigs 0-1 (KIP-339): applies SET, DELETE, APPEND and SUBTRACT operations to individual configuration keys.
+/// </summary>
 public sealed class IncrementalAlterConfigsHandler(
     ControllerClient controller,
     MetadataCache metadata,
@@ -147,8 +148,10 @@ public sealed class IncrementalAlterConfigsHandler(
         };
 }
 
-/// <summary>The keys that a request changes of one resource.</summary>
-/// <param name="Cordoned">The new <c>cordoned.log.dirs</c>, or what is added to them. Only the broker itself can check them.</param>
+/// <summary>The configuration changes that a request makes to one resource.</summary>
+/// <param name="Cordoned">
+/// The directories set in or appended to <c>cordoned.log.dirs</c>. Only the affected broker can validate them.
+/// </param>
 /// <param name="Written">The keys that are not removed. The value is null if a list is only added to or subtracted from.</param>
 public readonly record struct RequestedChange(
     ConfigResource Resource,

@@ -8,7 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Configs;
 
 /// <summary>
-/// The loggers of this node as clients see and change them (KIP-412). A change is in force at once, until the node stops.
+/// Describes and changes this node's log levels through the configuration APIs (KIP-412). Changes apply immediately, and last until the
+/// node stops.
 /// </summary>
 internal static partial class BrokerLoggers
 {

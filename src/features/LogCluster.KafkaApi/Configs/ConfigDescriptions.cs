@@ -11,7 +11,8 @@ namespace LogCluster.KafkaApi.Configs;
 internal static class ConfigDescriptions
 {
     /// <summary>
-    /// Keys of one setting in different units. While a key has no value its siblings are read instead, so each shows the siblings' values.
+    /// Groups of keys that express one setting in different units. An unset key falls back to the others, so each key lists their values
+    /// too.
     /// </summary>
     private static readonly string[][] Families =
     [
@@ -63,7 +64,7 @@ internal static class ConfigDescriptions
         return [.. known, .. ofListeners, .. unknown];
     }
 
-    /// <summary>The dynamic values that all brokers share.</summary>
+    /// <summary>Describes the cluster-wide dynamic broker configuration.</summary>
     public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfAllBrokers(
         ConfigEntries entries,
         ImmutableSortedDictionary<string, string> values
@@ -140,7 +141,7 @@ internal static class ConfigDescriptions
 }
 
 /// <summary>
-/// Writes the entries of a DescribeConfigs response as the request wants them. The value of a sensitive key never leaves the node.
+/// Builds DescribeConfigs response entries according to the request's key filter and options. Sensitive values are always omitted.
 /// </summary>
 internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConfigsRequest.DescribeConfigsResource resource)
 {
@@ -153,8 +154,8 @@ internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConf
         definitions.Where(definition => !definition.IsInternal && IsWanted(definition.Name));
 
     /// <summary>Builds the response entry for one configuration key.</summary>
-    /// <param name="value">In force.</param>
-    /// <param name="chain">The value in force, then the values that it shadows. Empty for a default that was never changed.</param>
+    /// <param name="value">The effective value.</param>
+    /// <param name="chain">The effective value, followed by the values that it overrides. Empty for an unchanged default.</param>
     public DescribeConfigsResponse.DescribeConfigsResourceResult Entry(
         ConfigDefinition definition,
         string? value,

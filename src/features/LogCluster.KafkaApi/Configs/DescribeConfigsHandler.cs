@@ -14,8 +14,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Configs;
 
 /// <summary>
-/// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On
-/// request also the values that it shadows (KIP-226) and its documentation (KIP-569).
+/// Handles DescribeConfigs 1-4: returns configuration values and their sources. Supports topics, this broker and its loggers, cluster-wide
+/// broker settings, groups and client metrics. Optionally includes synonyms (KIP-226) and documentation (KIP-569).
 /// </summary>
 public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer authorizer, LiveConfig live, NodeLogging logging, NodeId self)
     : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
@@ -147,7 +147,7 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
     }
 }
 
-/// <summary>Validates the names of broker and broker logger resources. A node serves only its own.</summary>
+/// <summary>Validates that a broker or broker logger resource name identifies this node.</summary>
 internal static class NodeResources
 {
     /// <summary>Returns INVALID_REQUEST unless the resource name is this node's id; otherwise null.</summary>

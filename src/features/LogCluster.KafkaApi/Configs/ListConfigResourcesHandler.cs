@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Configs;
 
 /// <summary>
-/// ListConfigResources 0-1 (KIP-1142): all topics and brokers, and the groups and client metrics with their own configuration. Version 0
-/// has only client metrics.
+/// Handles ListConfigResources 0-1 (KIP-1142): lists all topics and brokers, plus the configured groups and client metrics subscriptions.
+/// Version 0 lists only client metrics.
 /// </summary>
 public sealed class ListConfigResourcesHandler(MetadataCache metadata) : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {

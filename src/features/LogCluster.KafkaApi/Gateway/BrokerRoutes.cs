@@ -56,7 +56,10 @@ internal static class BrokerRoutes
         return response;
     }
 
-    /// <summary>Returns whether a partition has no leader. No broker lists its contents, so a merged listing would be incomplete.</summary>
+    /// <summary>
+    /// Returns whether a system topic has a leaderless partition. No broker can list that partition's contents, so a merged listing would
+    /// be incomplete.
+    /// </summary>
     private static bool HasOfflinePartition(SystemTopic topic, MetadataImage image) =>
         image.FindTopic(topic.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;
 

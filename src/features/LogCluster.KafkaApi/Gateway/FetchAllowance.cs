@@ -4,8 +4,8 @@ namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
 /// Limits fetch sizes so that stalled consumers cannot exhaust the response memory. Forwarded records stay in memory until they are sent. A
-/// connection counts as a newcomer until it has read more than a socket can buffer. Newcomers get small responses, and minimal responses
-/// while their user's memory is low. Used by one fetch at a time.
+/// connection is considered unproven (a newcomer) until it has read more than a socket can buffer. Newcomers get small responses, and
+/// minimal responses while their user's memory is low. Used by one fetch at a time.
 /// </summary>
 internal sealed class FetchAllowance(Connection connection, TimeProvider time)
 {

@@ -16,7 +16,9 @@ namespace LogCluster.KafkaApi.Gateway;
 internal sealed class FetchSequencer(GatewayNode node, Connection connection, IRequestRouter? router)
 #pragma warning restore CA1001
 {
-    /// <summary>How long a fetch keeps waiting after the next fetch arrives. Without it, pipelined fetches would busy-loop.</summary>
+    /// <summary>
+    /// How long a fetch continues waiting after the next fetch arrives. This overlap prevents pipelined fetches from busy-looping.
+    /// </summary>
     private static readonly TimeSpan OverlapMax = TimeSpan.FromMilliseconds(500);
 
     private volatile CancellationTokenSource? _completeNow;

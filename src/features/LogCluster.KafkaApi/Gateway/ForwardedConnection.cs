@@ -31,7 +31,7 @@ internal sealed class ForwardedConnection(GatewayNode node, Connection connectio
     }
 
     /// <summary>Starts a forwarded request or handles a gateway signal. Takes ownership of the frame.</summary>
-    /// <param name="versions">The decoded frame if it is an ApiVersions request, by which the gateway gives its signals.</param>
+    /// <param name="versions">The decoded request if the frame is ApiVersions, which carries gateway signals; otherwise null.</param>
     public RequestRun Start(PooledBuffer frame, ApiVersionsRequest? versions, RequestUsage? usage)
     {
         Invariant.Check(ReferenceEquals(connection.Forwarded, client));

@@ -1,6 +1,6 @@
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>Switches that inject bugs into the gateway. Only tests turn them off, to prove that their checks detect each bug.</summary>
+/// <summary>Switches for gateway safeguards. Only tests disable a safeguard, to prove that their checks detect the resulting bug.</summary>
 public sealed record GatewayFailpoints
 {
     public static readonly GatewayFailpoints None = new();

@@ -109,7 +109,7 @@ public sealed record GatewayNode(
 
     internal AsyncLock OverdraftTurnOf(Principal user) => _overdraftTurns[KeyPartitioner.PartitionOf(user.Name, _overdraftTurns.Length)];
 
-    /// <summary>Returns the watch of a broker's current registration; null if the broker is not registered.</summary>
+    /// <summary>Returns the liveness monitor for a broker's current registration; null if the broker is not registered.</summary>
     internal BrokerWatch? WatchOf(NodeId id) =>
         Metadata.Current.Brokers.TryGetValue(id, out var broker)
             ? _watches.AddOrUpdate(id, _ => new(this, broker), (_, known) => known.Broker.Epoch == broker.Epoch ? known : new(this, broker))

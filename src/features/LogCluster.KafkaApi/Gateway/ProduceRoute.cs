@@ -10,8 +10,8 @@ namespace LogCluster.KafkaApi.Gateway;
 internal static class ProduceRoute
 {
     /// <summary>
-    /// The error for a failed batch: retriable, with an unknown outcome. After NOT_LEADER_OR_FOLLOWER, librdkafka would assume that the
-    /// batch was not written.
+    /// The error returned for a failed batch, meaning retriable with an unknown outcome. NOT_LEADER_OR_FOLLOWER would make librdkafka
+    /// assume that the batch was not written.
     /// </summary>
     private const ErrorCode Unknown = ErrorCode.NotEnoughReplicasAfterAppend;
 
@@ -68,7 +68,7 @@ internal static class ProduceRoute
         }
     }
 
-    /// <summary>Removes and returns the batches of a part that could overtake an earlier batch.</summary>
+    /// <summary>Removes from a request part any batches that could overtake an earlier batch, and returns them.</summary>
     /// <param name="batches">Receives the batches whose outcome must be recorded.</param>
     private static IEnumerable<ProduceRequest.TopicProduceData> RemoveEarly(
         SplitCall<ProduceRequest, ProduceResponse> call,

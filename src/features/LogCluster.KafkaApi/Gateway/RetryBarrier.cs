@@ -21,7 +21,9 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     /// <summary>The pause that identifies a retry: half of the clients' default <c>retry.backoff.ms</c>.</summary>
     private static readonly TimeSpan BackoffMin = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>The pause that identifies a retry which also repeats the timestamp of the first failed batch.</summary>
+    /// <summary>
+    /// The shorter pause that suffices to identify a retry when the batch has the same timestamp as the first failed batch.
+    /// </summary>
     private static readonly TimeSpan RepeatBackoffMin = TimeSpan.FromMilliseconds(10);
 
     /// <summary>The time for an error to reach the client. A client that still sends new batches afterwards is not retrying.</summary>
@@ -41,8 +43,8 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     private double _ageMsMin = double.MaxValue;
 
     /// <summary>
-    /// Whether a lasting backlog hides the retry. The connection must then forward no further batch and close, which makes the client
-    /// resend all unacknowledged batches in order.
+    /// Whether the connection must stop forwarding and close, because a persistent backlog makes the retry undetectable. The client then
+    /// resends all unacknowledged batches in order.
     /// </summary>
     public bool MustDisconnect { get; private set; }
 
@@ -114,7 +116,7 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
             || (pipeline.PendingCount <= InFlightMax && waited - drained.Waited >= WaitMax);
     }
 
-    /// <summary>The registration of one batch.</summary>
+    /// <summary>The barrier's admission decision for one batch, which the caller passes to <c>CompleteAsync</c>.</summary>
     /// <param name="ExtendsWait">Whether the client needs another round trip to see this batch fail.</param>
     public readonly record struct Ticket(Pipeline Pipeline, bool IsAdmitted, bool ExtendsWait, long TimestampMs, long EarlierRequestCount);
 
@@ -130,16 +132,20 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
         /// <summary>The number of pending batches that were forwarded.</summary>
         public int ForwardedCount { get; set; }
 
-        /// <summary>The connection's waiting time at the latest response.</summary>
+        /// <summary>The time of the latest response, measured as the connection's cumulative wait for its client.</summary>
         public TimeSpan LastResponse { get; set; }
 
-        /// <summary>The connection's waiting time at the latest response to a forwarded, queued or retried batch.</summary>
+        /// <summary>
+        /// The time of the latest response to a forwarded, queued or retried batch, on the same clock as <c>LastResponse</c>.
+        /// </summary>
         public TimeSpan RoundTripStart { get; set; }
 
         /// <summary>The lowest base timestamp of the failed batches, which the retry repeats.</summary>
         public long FailedTimestampMs { get; set; } = long.MaxValue;
 
-        /// <summary>Whether the first batch was recent on its first attempt, so that timestamps tell the batches apart.</summary>
+        /// <summary>
+        /// Whether the first batch had a recent timestamp on its first attempt. If so, timestamps can distinguish the batches.
+        /// </summary>
         public bool BeganRecent { get; init; }
 
         /// <summary>Whether more than <see cref="InFlightMax"/> batches have been pending at once.</summary>

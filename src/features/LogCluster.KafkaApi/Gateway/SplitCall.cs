@@ -24,7 +24,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>The divisor of a user's free memory that limits one fetch, which leaves room for concurrent fetches.</summary>
+    /// <summary>Limits one fetch to 1/N of its user's free memory, which leaves memory for concurrent fetches.</summary>
     private const int RoomParts = 8;
 
     private const int ShortageCheckMs = 100;

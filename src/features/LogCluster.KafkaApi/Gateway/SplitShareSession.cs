@@ -10,8 +10,8 @@ namespace LogCluster.KafkaApi.Gateway;
 internal sealed class SplitShareSession
 {
     /// <summary>
-    /// The session limit per connection. Standard clients use one session. A further session evicts the least recently used one, which
-    /// another connection may have closed.
+    /// The maximum number of share sessions per connection; standard clients use one. Exceeding the limit evicts the least recently used
+    /// session, which may already be closed through another connection.
     /// </summary>
     private const int SessionsMax = 8;
 

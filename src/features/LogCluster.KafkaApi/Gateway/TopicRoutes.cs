@@ -6,7 +6,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>Adapts the requests that place replicas, because their senders see only one broker. The local node serves them.</summary>
+/// <summary>
+/// Adapts replica placement requests from gateway clients, which see only one broker. The local node serves these requests.
+/// </summary>
 internal static class TopicRoutes
 {
     private const int Id = GatewaySettings.BrokerId;
@@ -41,7 +43,10 @@ internal static class TopicRoutes
         return response;
     }
 
-    /// <summary>Returns the replication factor for a request of 1, which may only mean "as many replicas as brokers".</summary>
+    /// <summary>
+    /// Returns the replication factor to use when a client requests 1. The client may have chosen 1 only because the gateway shows one
+    /// broker.
+    /// </summary>
     private static short SafeReplicationFactor(CreateTopicsRequest.CreatableTopic topic, NodeConfig config)
     {
         var text = topic.Configs.FindLast(one => one.Name == "min.insync.replicas")?.Value;
@@ -69,7 +74,9 @@ internal static class TopicRoutes
         return response;
     }
 
-    /// <summary>Extends the message of a rejected assignment, which would otherwise contradict the client's metadata.</summary>
+    /// <summary>
+    /// Adds a gateway explanation to an INVALID_REPLICA_ASSIGNMENT message, which would otherwise contradict the client's metadata.
+    /// </summary>
     private static string? Explain(ErrorCode error, string? message) =>
         error == ErrorCode.InvalidReplicaAssignment
             ? $"{message} This listener is a gateway: broker {Id} represents the whole cluster and cannot host replicas. "

@@ -42,7 +42,7 @@ internal sealed partial class UpstreamConnection : IDisposable
     /// <summary>The pending coordinator and admin requests, which wait until the broker is fenced.</summary>
     private int _untilFencedCount;
 
-    /// <summary>Guards the next two fields. The handshake response may also have to exceed the memory budget.</summary>
+    /// <summary>Guards <c>_dialled</c> and <c>_mayOverdraw</c>, which let even the handshake response exceed the memory budget.</summary>
     private readonly Lock _overdrafts = new();
     private BrokerClient? _dialled;
     private bool _mayOverdraw;
@@ -72,7 +72,7 @@ internal sealed partial class UpstreamConnection : IDisposable
         || _node.Metadata.Current.Brokers.GetValueOrDefault(_broker.Id) is not { IsFenced: false } now
         || now.Epoch != _broker.Epoch;
 
-    /// <summary>The pending fetch that missed its client response. No other fetch is sent until it completes.</summary>
+    /// <summary>A fetch that was still pending when the client's response was sent. No other fetch is sent until it completes.</summary>
     public Task LateFetch { get; set; } = Task.CompletedTask;
 
     /// <summary>How long the broker took to respond after the last request for early completion.</summary>
@@ -178,8 +178,8 @@ internal sealed partial class UpstreamConnection : IDisposable
     public void Dispose() => _ended.Cancel();
 
     /// <summary>
-    /// Counts a pending request by how long it waits. A stalled broker may still execute the requests of a closed connection when it
-    /// resumes. A write must not run after its own retry, so writes keep the connection open. A fetch continues without the broker.
+    /// Updates the pending request counter for an API's timeout category. Pending writes keep the connection open, because a stalled broker
+    /// could otherwise execute a write after its retry. Fetches are not counted, because they proceed without the broker.
     /// </summary>
     private void Count(ApiKey key, int change)
     {

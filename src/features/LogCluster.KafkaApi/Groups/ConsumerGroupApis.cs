@@ -36,7 +36,10 @@ public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, Group
     }
 }
 
-/// <summary>ConsumerGroupDescribe 0-1: epochs, members and their assignments. Version 1 says which members are classic ones.</summary>
+/// <summary>
+/// Handles ConsumerGroupDescribe 0-1: returns each group's epochs, members and assignments. Version 1 identifies members that use the
+/// classic protocol.
+/// </summary>
 public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>
 {

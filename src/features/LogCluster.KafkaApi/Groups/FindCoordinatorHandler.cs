@@ -30,7 +30,7 @@ public sealed class FindCoordinatorHandler(
     /// <summary>The first version with several keys (KIP-699).</summary>
     private const short SeveralKeysVersion = 4;
 
-    /// <summary>Kafka's message for no error, in the versions with a single key.</summary>
+    /// <summary>The error message that Kafka returns on success in single-key versions.</summary>
     private const string NoErrorMessage = "NONE";
 
     protected override Admission Authorize(FindCoordinatorRequest request, RequestContext context) => CheckedByHandler;

@@ -10,7 +10,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
 
-/// <summary>The checks and limits that the handlers of all types of groups share.</summary>
+/// <summary>Checks and limits shared by the handlers for all group types.</summary>
 internal static class GroupApis
 {
     /// <summary>
@@ -21,7 +21,10 @@ internal static class GroupApis
 
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
 
-    /// <summary>Acquires the memory for a wait for a rebalance. After true, the caller releases <paramref name="heldBytes"/>.</summary>
+    /// <summary>
+    /// Reserves memory for a request that waits for a rebalance. If this returns true, the caller must release
+    /// <paramref name="heldBytes"/>.
+    /// </summary>
     public static bool TryBudgetWait(RequestContext context, MemoryBudget waiting, int heldBytes)
     {
         if (!context.TryBudgetWait())
@@ -33,10 +36,13 @@ internal static class GroupApis
 }
 
 /// <summary>
-/// JoinGroup 0-9: adds a member to its group and responds with the next generation. From version 4 on a dynamic member first gets an id
-/// (KIP-394), from 5 on there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
+/// Handles JoinGroup 0-9: adds a member to its group, and responds with the next generation. From version 4, dynamic members must first
+/// obtain an id (KIP-394). Version 5 adds static members (KIP-345). From version 9, the coordinator may tell the leader to skip assignment
+/// (KIP-814).
 /// </summary>
-/// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>
+/// <param name="waiting">
+/// The budget charged for large requests until the rebalance completes. If it is exhausted, the client retries.
+/// </param>
 public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
 {
     /// <summary>The first version in which the protocol may be null.</summary>
@@ -81,12 +87,12 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
 }
 
 /// <summary>
-/// SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.
+/// Handles SyncGroup 0-5: stores the group leader's assignment, and returns each member's share once the assignment is committed.
 /// </summary>
-/// <param name="waiting">A large sync needs its size from this budget while it waits. Without room its member joins again.</param>
+/// <param name="waiting">The budget charged for large requests while they wait. If it is exhausted, the member rejoins.</param>
 public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
 {
-    /// <summary>The first version that must name type and protocol (KIP-559).</summary>
+    /// <summary>The first SyncGroup version that must include the protocol type and name (KIP-559).</summary>
     private const short ProtocolVersion = 5;
 
     protected override Admission Authorize(SyncGroupRequest request, RequestContext context) =>
@@ -114,7 +120,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     }
 }
 
-/// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
+/// <summary>Handles Heartbeat 0-4: renews a group member's session. REBALANCE_IN_PROGRESS tells the member to rejoin.</summary>
 public sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
     protected override Admission Authorize(HeartbeatRequest request, RequestContext context) =>
@@ -124,7 +130,10 @@ public sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<Heart
         await groups.HeartbeatAsync(request);
 }
 
-/// <summary>LeaveGroup 0-5: removes a member, from version 3 on several with an error each (KIP-345).</summary>
+/// <summary>
+/// Handles LeaveGroup 0-5: removes a member from its group. From version 3, removes several members and returns an error code for each
+/// (KIP-345).
+/// </summary>
 public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<LeaveGroupRequest, LeaveGroupResponse>
 {
     /// <summary>The first version that names several members.</summary>
@@ -147,7 +156,8 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
 }
 
 /// <summary>
-/// ListGroups 0-5: the groups that this node coordinates. The request may filter by state (version 4, KIP-518) and by type (5, KIP-848).
+/// Handles ListGroups 0-5: lists the groups that this node coordinates. Supports filtering by state (version 4, KIP-518) and type (version
+/// 5, KIP-848).
 /// </summary>
 public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
@@ -161,7 +171,8 @@ public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<List
 }
 
 /// <summary>
-/// DescribeGroups 0-6: state and members. A group that does not exist is Dead, and from version 6 on also an error (KIP-1043).
+/// Handles DescribeGroups 0-6: returns each group's state and members. A nonexistent group is reported as Dead, with an error from version
+/// 6 (KIP-1043).
 /// </summary>
 public sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
 {

@@ -32,7 +32,8 @@ public sealed partial class GroupProtocol(string type, string feature, MetadataC
     }
 
     /// <summary>
-    /// Logs one line that names the client, because many clients hide the error and only stay idle. Returns the message for the response.
+    /// Logs a rejected request with the client's identity, because many clients hide the error and stay idle. Returns the error message for
+    /// the response.
     /// </summary>
     public string? Refuse(RequestContext context, Fault fault)
     {

@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
-/// OffsetCommit 2-10: stores offsets of a group, by topic name or (10+) id. Each partition that does not exist gets an error here; the
-/// group decides on the rest. Versions 2-4 may set their own retention.
+/// Handles OffsetCommit 2-10: commits a group's offsets by topic name, or by topic id from version 10. Rejects nonexistent partitions, and
+/// passes the rest to the group coordinator. Versions 2-4 may specify a retention time.
 /// </summary>
 public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache metadata)
     : ApiHandler<OffsetCommitRequest, OffsetCommitResponse>

@@ -11,8 +11,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
-/// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+,
-/// KIP-447), name several groups (8+, KIP-709) and use topic ids (10+, KIP-516).
+/// Handles OffsetFetch 1-10: returns committed offsets, or -1 if none exists. A null topic list selects all topics (v2+). Later versions
+/// add stable offsets (v7, KIP-447), multiple groups (v8, KIP-709) and topic ids (v10, KIP-516).
 /// </summary>
 public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata, TimeProvider time)
     : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
@@ -20,10 +20,13 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     private const short SeveralGroupsVersion = 8;
     private const short TopicIdVersion = 10;
 
-    /// <summary>The first version with an error for the whole group. Before it, each partition has that error.</summary>
+    /// <summary>The first OffsetFetch version with a group-level error. Earlier versions repeat the error for each partition.</summary>
     private const short GroupErrorVersion = 2;
 
-    /// <summary>The maximum number of groups per request that get notes, which cost the coordinator several commands each.</summary>
+    /// <summary>
+    /// The maximum number of groups per request that receive LogCluster's extra details (notes). Each such group costs several coordinator
+    /// commands.
+    /// </summary>
     private const int NotedGroupsMax = 1_000;
 
     private const long NoOffset = -1;

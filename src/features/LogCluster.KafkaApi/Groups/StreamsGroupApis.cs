@@ -63,7 +63,7 @@ public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, Grou
     }
 }
 
-/// <summary>StreamsGroupDescribe 0-1: topology, members and tasks.</summary>
+/// <summary>Handles StreamsGroupDescribe 0-1: returns each streams group's topology, members and tasks.</summary>
 public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>
 {
@@ -107,7 +107,7 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
         ];
 }
 
-/// <summary>StreamsGroupTopologyDescriptionUpdate 0: refused, as by a Kafka without the plugin that stores descriptions.</summary>
+/// <summary>Rejects StreamsGroupTopologyDescriptionUpdate 0, as Kafka does when no topology description plugin is configured.</summary>
 public sealed class TopologyDescriptionHandler(GroupProtocol protocol)
     : ApiHandler<StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse>
 {

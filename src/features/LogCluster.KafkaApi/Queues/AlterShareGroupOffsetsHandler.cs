@@ -10,7 +10,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
 
-/// <summary>AlterShareGroupOffsets 0: sets the start offsets of a share group without members, or ends single records.</summary>
+/// <summary>Handles AlterShareGroupOffsets 0: sets the start offsets of an empty share group, or skips individual records.</summary>
 public sealed class AlterShareGroupOffsetsHandler(
     Queueing queues,
     GroupProtocol protocol,
@@ -72,7 +72,7 @@ public sealed class AlterShareGroupOffsetsHandler(
     private static AlterShareGroupOffsetsResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
 }
 
-/// <summary>DeleteShareGroupOffsets 0: deletes the state that a share group without members has for some topics.</summary>
+/// <summary>Handles DeleteShareGroupOffsets 0: deletes an empty share group's state for the requested topics.</summary>
 public sealed class DeleteShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, MetadataCache metadata)
     : ApiHandler<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
 {

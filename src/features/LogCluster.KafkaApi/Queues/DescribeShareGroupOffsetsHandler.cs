@@ -15,7 +15,9 @@ using PartitionResult = LogCluster.Protocol.DescribeShareGroupOffsetsResponse.De
 
 namespace LogCluster.KafkaApi.Queues;
 
-/// <summary>DescribeShareGroupOffsets 0-1: the start offsets of share groups, and from version 1 on their lag (KIP-1226).</summary>
+/// <summary>
+/// Handles DescribeShareGroupOffsets 0-1: returns the start offsets of share groups. Version 1 adds their lag (KIP-1226).
+/// </summary>
 public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, EndOffsets endOffsets, MetadataCache metadata)
     : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
 {

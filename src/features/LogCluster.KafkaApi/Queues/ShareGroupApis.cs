@@ -25,7 +25,7 @@ public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupPr
     }
 }
 
-/// <summary>ShareGroupDescribe 1: epochs, members and their partitions.</summary>
+/// <summary>Handles ShareGroupDescribe 1: returns each share group's epochs, members and assigned partitions.</summary>
 public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupProtocol protocol)
     : ApiHandler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
 {

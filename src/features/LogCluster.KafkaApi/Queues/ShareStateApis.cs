@@ -20,8 +20,8 @@ public static class ShareStateApis
 }
 
 /// <summary>
-/// Serves one API for the states of queues, which only nodes may call. The requests of a connection run side by side, because each share
-/// partition sends its own.
+/// The base handler for share group state APIs, which only cluster nodes may call. Requests on one connection run concurrently, because
+/// each share partition sends its own requests.
 /// </summary>
 public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states) : ApiHandler<TRequest, TResponse>
     where TRequest : class, IRequest<TRequest, TResponse>
@@ -29,7 +29,10 @@ public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states
 {
     public override bool IsPipelined => true;
 
-    /// <summary>Requires CLUSTER_ACTION. Reading the rejection's result does not block, because <see cref="Denied"/> never waits.</summary>
+    /// <summary>
+    /// Requires CLUSTER_ACTION. The denial response is built synchronously, which is safe because <see cref="Denied"/> always completes
+    /// immediately.
+    /// </summary>
     protected override Admission Authorize(TRequest request, RequestContext context) =>
         RequireNode(context, fault => RespondAsync(request, new Denied(fault.Code)).Result);
 
@@ -55,7 +58,7 @@ public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states
     }
 }
 
-/// <summary>InitializeShareGroupState 0: creates or resets states, for the group coordinator.</summary>
+/// <summary>Handles InitializeShareGroupState 0, with which the group coordinator creates or resets share partition states.</summary>
 public sealed class InitializeShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<InitializeShareGroupStateRequest, InitializeShareGroupStateResponse>(states)
 {
@@ -89,7 +92,7 @@ public sealed class InitializeShareGroupStateHandler(IShareStates states)
         };
 }
 
-/// <summary>ReadShareGroupState 0: loads states, for a new partition leader.</summary>
+/// <summary>Handles ReadShareGroupState 0, with which a new partition leader loads share partition states.</summary>
 public sealed class ReadShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<ReadShareGroupStateRequest, ReadShareGroupStateResponse>(states)
 {
@@ -124,7 +127,7 @@ public sealed class ReadShareGroupStateHandler(IShareStates states)
     }
 }
 
-/// <summary>WriteShareGroupState 0-1: stores changes, for the partition leader.</summary>
+/// <summary>Handles WriteShareGroupState 0-1, with which a partition leader stores delivery state changes.</summary>
 public sealed class WriteShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<WriteShareGroupStateRequest, WriteShareGroupStateResponse>(states)
 {
@@ -155,7 +158,7 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
     }
 }
 
-/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator.</summary>
+/// <summary>Handles ReadShareGroupStateSummary 0-1, with which the group coordinator reads share partition start offsets.</summary>
 public sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
@@ -196,7 +199,7 @@ public sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
     }
 }
 
-/// <summary>DeleteShareGroupState 0: deletes states, for the group coordinator.</summary>
+/// <summary>Handles DeleteShareGroupState 0, with which the group coordinator deletes share partition states.</summary>
 public sealed class DeleteShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<DeleteShareGroupStateRequest, DeleteShareGroupStateResponse>(states)
 {

@@ -6,8 +6,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// DeleteRecords 0-2 (KIP-107): raises the log start offset, to the high watermark for offset -1. The response waits for the live replicas.
-/// Logs that are only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics and those of AMQP queues.
+/// Handles DeleteRecords 0-2 (KIP-107): advances the log start offset, and waits for the live replicas. Offset -1 means the high watermark.
+/// Rejects compact-only topics (POLICY_VIOLATION), internal topics and the topics of AMQP queues.
 /// </summary>
 public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {

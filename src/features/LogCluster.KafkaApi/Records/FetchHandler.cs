@@ -10,9 +10,9 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes available it
-/// waits for more. Clients may use a session (KIP-227). A reader gets the offset where its log diverges (KIP-595). Consumers may read
-/// from a follower in their rack (11+, KIP-392). Errors name the current leader (12+, KIP-951).
+/// Handles Fetch 4-18: returns whole batches to consumers and followers, from memory or directly from segment files. Waits if fewer than
+/// MinBytes are available. Supports fetch sessions (KIP-227), log divergence detection (KIP-595), rack-aware follower fetching (v11+,
+/// KIP-392) and leader hints (v12+, KIP-951).
 /// </summary>
 public sealed class FetchHandler(FetchService service, FetchSessionCache sessions, AdvertisedListeners advertised, TimeProvider time)
     : ApiHandler<FetchRequest, FetchResponse>
@@ -22,15 +22,15 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
     private const short CurrentLeaderVersion = 12;
     private const short NodeEndpointsVersion = 16;
 
-    /// <summary>The first version of consumers that read from followers (KIP-392).</summary>
+    /// <summary>The first Fetch version in which consumers may read from followers (KIP-392).</summary>
     private const short FollowerReadVersion = 11;
 
-    /// <summary>The first version in which a replica tells the epoch of its broker (KIP-903).</summary>
+    /// <summary>The first Fetch version in which a follower sends its broker epoch (KIP-903).</summary>
     private const short ReplicaStateVersion = 15;
 
     /// <summary>
-    /// The number of earlier requests at which a fetch blocks its connection's next request. Only this limit bounds the memory of short
-    /// waits. A follower needs two, to add partitions to a waiting fetch.
+    /// The pipelining limit: a fetch behind this many pending requests blocks its connection's next request. Nothing else bounds the memory
+    /// of short waits. Followers need two, to add partitions to a waiting fetch.
     /// </summary>
     private const int PipelinedMax = 2;
 

@@ -8,34 +8,36 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose
-/// records were sent moves to the end, so each gets its turn. Thread-safe; one fetch at a time uses it.
+/// An incremental fetch session (KIP-227). It caches a client's partitions, so that requests contain only changes. A partition that
+/// returned records moves to the end of the list, for fairness. Thread-safe, but used by one fetch at a time.
 /// </summary>
 public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<FetchKey, FetchTarget> _byKey = [];
 
-    /// <summary>The number of the last fetch that ended.</summary>
+    /// <summary>The sequence number of the last completed fetch.</summary>
     private readonly OffsetMonitor _released = new(time);
 
     /// <summary>The connection of the fetch in progress; null without one.</summary>
     private volatile Connection? _usedBy;
 
-    /// <summary>The epoch that the next request must have. The first has 0, and 1 follows the largest int32.</summary>
+    /// <summary>The expected epoch of the next request. Epochs start at 0, and wrap from <c>int.MaxValue</c> to 1.</summary>
     private int _nextEpoch;
     private long _fetches;
     private bool _isClosed;
 
     public int Id { get; } = id;
 
-    /// <summary>The user that began the session. No other user may continue or end the session: its responses name its topics.</summary>
+    /// <summary>
+    /// The user who created the session. No other user may use or close the session, because responses reveal its topics.
+    /// </summary>
     public Principal Owner { get; } = owner;
 
     /// <summary>The timestamp at which the session began, or its last fetch ended.</summary>
     public long LastUsed { get; private set; } = time.GetTimestamp();
 
-    /// <summary>How many of its targets the cache has counted.</summary>
+    /// <summary>The number of this session's partitions included in the session cache's total.</summary>
     public int CountedTargets { get; set; }
 
     public bool IsInUse => _usedBy is not null;
@@ -51,7 +53,10 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
             wanted.LogStartOffset
         );
 
-    /// <summary>Applies the changes of the request. Unless this returns an error, the caller must call <see cref="EndFetch"/>.</summary>
+    /// <summary>
+    /// Starts a fetch, and applies the request's partition changes to the session. Unless this returns an error, the caller must call
+    /// <see cref="EndFetch"/>.
+    /// </summary>
     /// <param name="hasTopicIds">Whether the request names topics by id. That cannot change within a session.</param>
     public ErrorCode BeginFetch(FetchRequest request, bool hasTopicIds, Connection connection)
     {
@@ -80,8 +85,8 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
     }
 
     /// <summary>
-    /// Ends the long poll of the current fetch if this request follows it on the same connection, and completes when that fetch has ended.
-    /// A replica adds partitions in this way. KIP-227 allows one fetch of a session at a time.
+    /// Interrupts and awaits the session's current long poll, if this request follows it on the same connection. Followers add partitions
+    /// this way, because KIP-227 allows only one fetch per session at a time.
     /// </summary>
     public async ValueTask EndPreviousFetchAsync(FetchRequest request, Connection connection)
     {
@@ -110,7 +115,7 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
         }
     }
 
-    /// <summary>Stops watching the partitions, as soon as no fetch uses them.</summary>
+    /// <summary>Closes the session, and stops watching its partitions once no fetch is in progress.</summary>
     public void Close()
     {
         lock (_lock)

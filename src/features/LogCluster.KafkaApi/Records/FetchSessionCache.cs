@@ -7,13 +7,13 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// The fetch sessions of all clients (KIP-227), at most <c>max.incremental.fetch.session.cache.slots</c>. A new session replaces the one
-/// that was unused for longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe:
-/// the lock is for sessions that begin, end or change their size, so a steady fetch does not take it.
+/// Caches up to <c>max.incremental.fetch.session.cache.slots</c> fetch sessions (KIP-227). When full, evicts the least recently used
+/// session if it has been idle for <see cref="EvictAfter"/>. Otherwise the new client fetches without a session. Thread-safe; only
+/// creating, closing or resizing a session takes the lock.
 /// </summary>
 public sealed class FetchSessionCache(int slots, TimeProvider time, Random random)
 {
-    /// <summary>Kafka's <c>min.incremental.fetch.session.eviction.ms</c>.</summary>
+    /// <summary>The idle time after which a session may be evicted; Kafka's <c>min.incremental.fetch.session.eviction.ms</c>.</summary>
     public static readonly TimeSpan EvictAfter = TimeSpan.FromMinutes(2);
 
     /// <summary>
@@ -37,8 +37,8 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     public int Count => _sessions.Count;
 
     /// <summary>
-    /// Finds or creates the session of a request, and applies the request's changes. A null session without an error means a fetch without
-    /// one. Call <see cref="FetchSession.EndFetch"/> when the response is ready.
+    /// Finds or creates the session of a request, and applies the request's changes. A null session without an error means a sessionless
+    /// fetch. Call <see cref="FetchSession.EndFetch"/> when the response is ready.
     /// </summary>
     public ErrorCode Begin(FetchRequest request, bool usesTopicIds, Connection connection, out FetchSession? session)
     {

@@ -3,8 +3,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// Dates the fetches on one follower connection, for the leader lease. A fetch carries no timestamp, but a follower sends it only after it
-/// has received an earlier response. Thread-safe.
+/// Determines the earliest time at which a follower can have sent each fetch on a connection, for the leader lease. A fetch carries no
+/// timestamp, but a follower sends it only after it has received an earlier response. Thread-safe.
 /// </summary>
 internal sealed class FollowerResponses
 {

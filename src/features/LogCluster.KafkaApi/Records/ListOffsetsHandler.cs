@@ -13,11 +13,10 @@ using LogCluster.Storage;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2
-/// earliest, -3 largest timestamp (7+), -4 earliest on disk (8+), -5 latest in the bucket (9+), -6 earliest that is not in the bucket
-/// (11+). Only the leader responds. Replicas see its whole log. A new leader that does not know its high watermark yet returns an error
-/// (KIP-207). A search in the bucket that takes too long gives REQUEST_TIMED_OUT (KIP-1075). Its downloads count against the
-/// fetch quota.
+/// Handles ListOffsets 1-11 on the leader: finds an offset by timestamp or special value. The special values are -1 latest (last stable
+/// offset for read_committed), -2 earliest, and -3 maximum timestamp (v7+). Tiered storage adds -4 earliest local (v8+), -5 latest tiered
+/// (v9+), and -6 earliest pending upload (v11+). Replicas see the whole log. A new leader returns an error until it knows its high
+/// watermark (KIP-207). Slow remote searches return REQUEST_TIMED_OUT (KIP-1075), and remote downloads count against the fetch quota.
 /// </summary>
 public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quotas, LiveConfig config, TimeProvider time)
     : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
@@ -168,8 +167,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
 }
 
 /// <summary>
-/// OffsetForLeaderEpoch 2-4 (KIP-101, KIP-320): the end offset of an epoch in the leader's log. Followers and consumers use it to find
-/// where their records diverge.
+/// Handles OffsetForLeaderEpoch 2-4 (KIP-101, KIP-320): returns the end offset of an epoch in the leader's log. Followers and consumers use
+/// it to find where their records diverge.
 /// </summary>
 public sealed class OffsetForLeaderEpochHandler(PartitionFinder finder)
     : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>

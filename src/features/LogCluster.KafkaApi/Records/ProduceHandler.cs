@@ -8,10 +8,10 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// Produce 3-13: appends one batch for each partition, straight from the request's memory. All appends happen before the first wait, so
-/// several acks=all requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits earlier: its
-/// coordinator has to verify the partition, or from version 12 on adds it (KIP-890). From version 10 on errors name the current leader
-/// (KIP-951). With acks=0 there is no response; a failure closes the connection, as in Kafka, so that the client refreshes its metadata.
+/// Handles Produce 3-13: appends one batch per partition directly from the request buffer. Appends precede the first wait, so a
+/// connection's acks=all requests replicate concurrently. A transaction's first batch is the exception: the coordinator must first verify
+/// the partition, or add it (v12+, KIP-890). Errors include the current leader (v10+, KIP-951). With acks=0 there is no response; as in
+/// Kafka, a failure closes the connection so that the client refreshes its metadata.
 /// </summary>
 public sealed class ProduceHandler(ProduceService service, AdvertisedListeners advertised) : ApiHandler<ProduceRequest, ProduceResponse>
 {

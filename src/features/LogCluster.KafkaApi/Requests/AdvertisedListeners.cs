@@ -45,8 +45,8 @@ public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache met
     }
 
     /// <summary>
-    /// The controller id for clients: this broker if the response lists it, otherwise the first listed one. Each broker forwards to the
-    /// real controller. librdkafka would wait for the address of an unlisted one until its call times out.
+    /// Returns the controller id to report to clients: this broker if listed, otherwise the first listed broker. Any broker forwards to the
+    /// real controller. With an unlisted id, librdkafka would wait for its address until the call times out.
     /// </summary>
     public int ControllerAmong(IReadOnlyList<int> unfenced) =>
         unfenced.Contains(settings.Self.Value) ? settings.Self.Value

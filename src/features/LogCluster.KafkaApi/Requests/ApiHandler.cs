@@ -13,7 +13,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.KafkaApi.Requests;
 
-/// <summary>Serves one API.</summary>
+/// <summary>Handles the requests of one Kafka API.</summary>
 public interface IApiHandler
 {
     ApiKey Key { get; }
@@ -28,7 +28,8 @@ public interface IApiHandler
 }
 
 /// <summary>
-/// The common part of all handlers: decode, authorize, handle, encode. Stateless between requests; many connections use it at once.
+/// The base class for Kafka API handlers. It decodes, authorizes and handles a request, and encodes the response. Handlers are stateless
+/// between requests, and shared by concurrent connections.
 /// </summary>
 public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     where TRequest : class, IRequest<TRequest, TResponse>
@@ -38,17 +39,17 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 
     public virtual bool IsPipelined => false;
 
-    /// <summary>The whole request continues to <see cref="HandleAsync"/>.</summary>
+    /// <summary>The authorization result that passes the whole request to <see cref="HandleAsync"/>.</summary>
     protected static Admission Allowed => default;
 
-    /// <summary>Checks nothing here: <see cref="HandleAsync"/>, or the service that it calls, authorizes each resource.</summary>
+    /// <summary>The authorization result that defers all checks to <see cref="HandleAsync"/>, or to the service that it calls.</summary>
     protected static Admission CheckedByHandler => default;
 
     /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
     protected abstract Admission Authorize(TRequest request, RequestContext context);
 
     /// <summary>
-    /// Lists what the request has changed for the audit log, each as a phrase such as "deleted topic/orders". It never names a secret.
+    /// Describes a request's changes for the audit log, in phrases such as "deleted topic/orders". Must never include secrets.
     /// </summary>
     protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
 
@@ -60,12 +61,12 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     protected static Admission RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
         Require(context.Access.Check(AclOperation.ClusterAction, Resource.Cluster), reject);
 
-    /// <summary>Removes from the response what the caller may not see.</summary>
+    /// <summary>Admits the request, and applies a filter that removes unauthorized entries from the response.</summary>
     protected static Admission Filter(Action<TResponse> filter) => new(null, filter);
 
     /// <summary>
     /// Removes the denied <paramref name="resources"/> from the request, so the handler never sees them. <paramref name="reject"/> later
-    /// adds the result of each to the handler's response.
+    /// adds an error for each denied resource to the handler's response.
     /// </summary>
     protected static Admission Split<T>(List<T> resources, Func<T, Fault?> check, Action<TResponse, T, Fault> reject)
     {
@@ -102,8 +103,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     }
 
     /// <summary>
-    /// Serves a request once memory is available. Only its bytes are retained meanwhile, so it is decoded again. Later requests wait for
-    /// its completion.
+    /// Serves a request once memory is available. Only the raw bytes are retained during the wait, so the request is decoded again. Later
+    /// requests wait for this request to complete.
     /// </summary>
     private async ValueTask<WireWriter?> RespondLaterAsync(
         Task memory,
@@ -173,14 +174,14 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         return response;
     }
 
-    /// <summary>The result of checking the access of a request.</summary>
-    /// <param name="Refusal">The whole response; the handler does not run.</param>
-    /// <param name="Amend">Changes the response of the handler.</param>
+    /// <summary>The result of authorizing a request.</summary>
+    /// <param name="Refusal">If set, the rejection response to send without running the handler.</param>
+    /// <param name="Amend">An optional callback that modifies the handler's response.</param>
     protected readonly record struct Admission(TResponse? Refusal, Action<TResponse>? Amend)
     {
         public bool IsAllowed => Refusal is null && Amend is null;
 
-        /// <summary>Applies a further rule, unless this one has refused the request.</summary>
+        /// <summary>Applies another authorization rule, unless the request is already rejected.</summary>
         public Admission Then(Func<Admission> rule)
         {
             if (Refusal is not null)
@@ -192,8 +193,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 }
 
 /// <summary>
-/// A request in progress. Owns the frame that the request's slices point into, and the memory of its decoded entries. Both go back when the
-/// response is ready. A handler that waits, and no longer needs the bytes, calls <see cref="ReleaseRequest"/> earlier.
+/// A request in progress. Owns the frame that the request's slices point into, and the memory of its decoded entries. Both are released
+/// when the response is ready. A handler that waits, and no longer needs the bytes, calls <see cref="ReleaseRequest"/> earlier.
 /// </summary>
 /// <param name="table">The APIs of the listener that the request came to.</param>
 #pragma warning disable CA1001 // Only the dispatcher may end a request, so it calls End and no handler can dispose it.
@@ -210,7 +211,7 @@ public sealed class RequestContext(
     /// <summary>The number of decoded entries up to which a request is charged only for its bytes. Typical requests have fewer.</summary>
     private const int UncountedEntriesMax = 256;
 
-    /// <summary>An estimate of what one entry costs a coordinator or the controller.</summary>
+    /// <summary>The estimated coordinator or controller time per request entry, which is charged to the client's request quota.</summary>
     private const int EntryMicroseconds = 2;
 
     private static readonly string[] ApiNames =
@@ -235,7 +236,7 @@ public sealed class RequestContext(
     public Connection Connection { get; } = connection;
 
     /// <summary>
-    /// The user and the host that sent the request. For a forwarded request this is the client, while the connection is that of its broker.
+    /// The user and host that sent the request. For a forwarded request, this is the original client rather than the forwarding broker.
     /// </summary>
     public Caller Caller { get; } = caller;
 
@@ -247,20 +248,20 @@ public sealed class RequestContext(
     /// <summary>Cancelled when a gateway wants the response of a waiting fetch now.</summary>
     internal CancellationToken EarlyCompletion => Relay.EarlyCompletion?.Token ?? default;
 
-    /// <summary>The sender of a change. The audit log also names the broker that has forwarded it.</summary>
+    /// <summary>The sender's identity for the audit log, including the forwarding broker, if any.</summary>
     public Sender Sender =>
         new(Caller, ClientId, ReferenceEquals(Caller, Connection.Caller) ? Name : $"{Name}, forwarded by {Connection.Caller}");
 
     public Access Access => Table.Authorizer.AccessOf(Client);
 
-    /// <summary>The origin of the request, which goes along when it is forwarded to the controller.</summary>
+    /// <summary>The caller, client id and API version that accompany the request when it is forwarded to the controller.</summary>
     public ClientCall Call => new(Caller, ClientId, Version);
 
     public Requester Requester => new(Caller, ClientId ?? "", change => Audit([change]));
 
     /// <summary>
-    /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before
-    /// its first wait.
+    /// The task that must complete before the connection's next request starts. A pipelined handler that waits before appending must set
+    /// this property first.
     /// </summary>
     public Task Ordered { get; set; } = Task.CompletedTask;
 

@@ -13,8 +13,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions,
-/// whose response says which version to use instead.
+/// Dispatches requests to the API handlers of a listener. As in Kafka, an unsupported API or version closes the connection. ApiVersions is
+/// the exception: its response lists the supported versions.
 /// </summary>
 public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer authorizer, RequestMetrics? metrics) : IClientProtocol
 {
@@ -27,7 +27,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     /// <summary>The maximum number of entries across a request's arrays. A larger request closes its connection.</summary>
     public int EntriesMax { get; init; } = 100_000;
 
-    /// <summary>Counts the decoded entries of requests that wait; null for a listener on which none does.</summary>
+    /// <summary>The memory budget for the decoded entries of waiting requests; null if this listener's requests never wait.</summary>
     public MemoryBudget? WaitingBudget { get; init; }
 
     /// <summary>Detects clients that never reach the advertised address; null for a listener that serves no metadata.</summary>
@@ -62,7 +62,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     public RequestRun Start(PooledBuffer frame, Connection connection, RequestUsage? usage) =>
         Start(frame, connection, connection.Caller, usage);
 
-    /// <summary>Starts a request that came in an Envelope, in the name of its original caller.</summary>
+    /// <summary>Starts a request forwarded in an Envelope, on behalf of its original caller.</summary>
     public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage = null) =>
         Start(frame, connection, caller, usage, relay: default);
 
@@ -133,7 +133,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
             MaxVersion = api.HighestStableVersion,
         };
 
-    /// <summary>Completes when the request has ended, and never fails.</summary>
+    /// <summary>Waits for a request to complete, ignoring any failure.</summary>
     internal static async ValueTask EndOf(ValueTask<WireWriter?> response)
     {
         try

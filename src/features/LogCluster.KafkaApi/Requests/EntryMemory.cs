@@ -4,15 +4,15 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// The memory for the decoded entries of one request and for their results. They outlive the frame, so one budget counts them until the
-/// response is written: first that of the frame, and during a wait that of waiting requests. Belongs to its request, which disposes it.
+/// Accounts for the memory of one request's decoded entries and their results, until the response is written. The memory is charged to the
+/// frame's budget, or to the waiting-request budget during a wait. The owning request disposes this object.
 /// </summary>
 internal sealed class EntryMemory(int entryCount) : IDisposable
 {
     private readonly long _bytes = (long)entryCount * BudgetedWait.PartitionBytes;
     private MemoryBudget? _budget;
 
-    /// <summary>Completes when the budget of the frame has granted the memory.</summary>
+    /// <summary>Acquires the memory from the frame's budget, waiting if necessary.</summary>
     public async Task AcquireAsync(PooledBuffer frame)
     {
         if (frame.Budget is not { } budget)

@@ -7,17 +7,17 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// The current leaders of partitions that this node does not lead. A response of Produce or Fetch names them, which saves the client a
-/// Metadata request (KIP-951). Belongs to one response.
+/// Collects leader hints (KIP-951) for one Produce or Fetch response. Hints identify the leaders of partitions that this node does not
+/// lead, saving the client a Metadata request.
 /// </summary>
 internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners advertised, Connection connection)
 {
     private readonly SortedDictionary<NodeId, Shared.NodeEndpoint> _nodes = [];
 
-    /// <summary>The leaders found so far that the client can reach by its listener, each once.</summary>
+    /// <summary>The distinct endpoints of the leaders found so far, on the client's listener.</summary>
     public List<Shared.NodeEndpoint> Nodes => [.. _nodes.Values];
 
-    /// <summary>The leader and its epoch; null for an unknown partition, or one without a leader that responds.</summary>
+    /// <summary>Returns a partition's leader and leader epoch; null if the partition is unknown or has no responsive leader.</summary>
     public (NodeId Leader, LeaderEpoch Epoch)? Find(Uuid topicId, string topicName, int index)
     {
         var topic = topicId.IsZero ? image.FindTopic(topicName) : image.FindTopic(topicId);
@@ -35,7 +35,7 @@ internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners adver
     }
 
     /// <summary>
-    /// The id and epoch of a queue's leader after NOT_LEADER_OR_FOLLOWER; -1 if it is unknown, and 0 for any other result.
+    /// Returns the leader id and epoch to report with NOT_LEADER_OR_FOLLOWER, or -1 if unknown. Returns zeros for any other result.
     /// </summary>
     public (int Id, int Epoch) LeaderOf(ShareOutcome outcome)
     {

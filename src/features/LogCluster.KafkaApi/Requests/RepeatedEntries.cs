@@ -12,7 +12,9 @@ internal static class RepeatedEntries
     private const int RepetitionsMax = 4;
 
     /// <summary>Removes excess duplicates from a request. Call it before authorization, because denied entries also get results.</summary>
-    /// <param name="hasManyEntries">False for a request of a usual size. Such a fetch is too frequent to search it.</param>
+    /// <param name="hasManyEntries">
+    /// Whether the request is unusually large. Ordinary fetches are not checked, because they are too frequent.
+    /// </param>
     public static void RemoveFrom(IMessage message, bool hasManyEntries)
     {
         switch (message)

@@ -3,7 +3,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.KafkaApi.Requests;
 
-/// <summary>Requests by API or internal call: number, time until the response is ready, bytes in and out.</summary>
+/// <summary>Records request counts, latency, and request and response bytes for each API or internal call.</summary>
 public sealed class RequestMetrics(Meter meter, TimeProvider time)
 {
     private readonly Histogram<double> _duration = meter.CreateHistogram<double>(

@@ -4,9 +4,9 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>Describes how a local or remote gateway relays a request. The default value means that no gateway is involved.</summary>
-/// <param name="Router">Gets the decoded request in place of its handler.</param>
-/// <param name="IsSplit">The handler sees only a part, and the gateway charges the bytes of the whole.</param>
-/// <param name="EarlyCompletion">Ends the wait of a fetch; null for other requests.</param>
+/// <param name="Router">Receives the decoded request instead of the handler.</param>
+/// <param name="IsSplit">Whether the handler sees only part of a request, for which the gateway charges the byte quota.</param>
+/// <param name="EarlyCompletion">Completes a waiting fetch early; null for other requests.</param>
 internal readonly record struct RequestRelay(IRequestRouter? Router, bool IsSplit, CancellationTokenSource? EarlyCompletion = null);
 
 /// <summary>Decides which nodes serve a request.</summary>

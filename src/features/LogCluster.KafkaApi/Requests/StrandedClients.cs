@@ -43,7 +43,9 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
                 .OrderBy(one => one.Host, StringComparer.Ordinal),
         ];
 
-    /// <summary>Starts tracking a client if this node is its only broker, or leads a partition that it requested.</summary>
+    /// <summary>
+    /// Starts tracking a client after a Metadata request, if this node is the only broker or leads a requested partition.
+    /// </summary>
     internal void OnMetadata(MetadataRequest request, MetadataResponse response, RequestContext context)
     {
         var own = response.Brokers.Find(broker => broker.NodeId == self.Value || broker.NodeId == GatewaySettings.BrokerId);

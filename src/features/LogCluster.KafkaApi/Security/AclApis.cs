@@ -9,8 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>
-/// DescribeAcls, CreateAcls and DeleteAcls 1-3 (KIP-140); SECURITY_DISABLED without an authorizer. This node waits until a change is in
-/// force here. Other nodes follow within a fetch of the metadata.
+/// Handles DescribeAcls, CreateAcls and DeleteAcls 1-3 (KIP-140). Returns SECURITY_DISABLED without an authorizer. Responses wait until
+/// this node has applied the change; other nodes apply it with their next metadata fetch.
 /// </summary>
 public sealed class AclApis(ControllerClient controller, MetadataCache metadata, Authorizer authorizer)
 {
@@ -81,7 +81,7 @@ public sealed class AclApis(ControllerClient controller, MetadataCache metadata,
         };
 }
 
-/// <summary>DescribeAcls 1-3: the ACLs in force on this node that match a filter, by resource.</summary>
+/// <summary>Handles DescribeAcls 1-3: returns this node's current ACLs that match a filter, grouped by resource.</summary>
 public sealed class DescribeAclsHandler(MetadataCache metadata, Authorizer authorizer)
     : ApiHandler<DescribeAclsRequest, DescribeAclsResponse>
 {

@@ -8,7 +8,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Security;
 
-/// <summary>AlterClientQuotas 0-1 (KIP-546). This node waits until a change is in force here.</summary>
+/// <summary>Handles AlterClientQuotas 0-1 (KIP-546): changes client quotas, and responds once this node has applied the change.</summary>
 public sealed class QuotaApis(ControllerClient controller, MetadataCache metadata)
 {
     public IApiHandler Alter =>
@@ -51,7 +51,8 @@ public sealed class QuotaApis(ControllerClient controller, MetadataCache metadat
 }
 
 /// <summary>
-/// DescribeClientQuotas 0-1 (KIP-546): the entities that match each component of a filter. A strict filter allows no further part.
+/// Handles DescribeClientQuotas 0-1 (KIP-546): returns the quota entities that match every filter component. A strict filter excludes
+/// entities with additional components.
 /// </summary>
 public sealed class DescribeClientQuotasHandler(MetadataCache metadata)
     : ApiHandler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>
-/// Handles SaslHandshake 0-1 and SaslAuthenticate 0-2 on a listener without SASL, or after authentication. The guard of a connection
-/// answers all others before they come here.
+/// Rejects SaslHandshake 0-1 and SaslAuthenticate 0-2 on a listener without SASL, or after authentication. The connection's SASL guard
+/// intercepts all other SASL requests.
 /// </summary>
 public static class SaslApis
 {

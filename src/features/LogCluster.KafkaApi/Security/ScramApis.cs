@@ -8,7 +8,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>
-/// AlterUserScramCredentials and DescribeUserScramCredentials 0 (KIP-554). This node waits until a change is in force here.
+/// Handles AlterUserScramCredentials and DescribeUserScramCredentials 0 (KIP-554). Responses wait until this node has applied the change.
 /// </summary>
 public sealed class ScramApis(ControllerClient controller, MetadataCache metadata)
 {
@@ -74,7 +74,10 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
     private sealed record Change(string User, ScramMechanism? Mechanism, byte[]? Salt);
 }
 
-/// <summary>The mechanisms and iterations of some users, or of all if the request names none.</summary>
+/// <summary>
+/// Handles DescribeUserScramCredentials: returns the SCRAM mechanisms and iteration counts of the requested users, or of all users if none
+/// is specified.
+/// </summary>
 public sealed class DescribeUserScramCredentialsHandler(MetadataCache metadata)
     : ApiHandler<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
 {

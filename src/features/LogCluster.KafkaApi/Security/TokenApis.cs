@@ -12,10 +12,12 @@ using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.KafkaApi.Security;
 
-/// <summary>The APIs of delegation tokens (KIP-48, KIP-373). This node waits until a change is in force here.</summary>
+/// <summary>Handles the delegation token APIs (KIP-48, KIP-373). Responses wait until this node has applied the change.</summary>
 public sealed class TokenApis(ControllerClient controller, MetadataCache metadata, NodeConfig config, TimeProvider time)
 {
-    /// <summary>The first version of CreateDelegationToken and DescribeDelegationToken that tells the requester from the owner.</summary>
+    /// <summary>
+    /// The first version of CreateDelegationToken and DescribeDelegationToken that distinguishes the requester from the owner.
+    /// </summary>
     public const short RequesterVersion = 3;
 
     public IReadOnlyList<IApiHandler> Handlers =>
@@ -48,7 +50,7 @@ public sealed class TokenApis(ControllerClient controller, MetadataCache metadat
     public static bool IsOpenTo(Caller caller) => !caller.IsTokenAuthenticated && caller.Principal != Principal.Anonymous;
 }
 
-/// <summary>CreateDelegationToken 1-3. A token for another owner needs CREATE_TOKENS on that user.</summary>
+/// <summary>Handles CreateDelegationToken 1-3. Creating a token for another owner requires CREATE_TOKENS on that user.</summary>
 public sealed class CreateDelegationTokenHandler(ControllerClient controller, MetadataCache metadata)
     : ApiHandler<CreateDelegationTokenRequest, CreateDelegationTokenResponse>
 {
@@ -120,7 +122,8 @@ public sealed class CreateDelegationTokenHandler(ControllerClient controller, Me
 }
 
 /// <summary>
-/// RenewDelegationToken and ExpireDelegationToken 1-2. For the owner and the renewers; ALTER on the cluster may expire any token.
+/// Handles RenewDelegationToken and ExpireDelegationToken 1-2. A token's owner and renewers may use both. A caller with ALTER on the
+/// cluster may expire any token.
 /// </summary>
 public sealed class TokenExpiryHandler<TRequest, TResponse>(
     MetadataCache metadata,
@@ -161,8 +164,8 @@ public sealed class TokenExpiryHandler<TRequest, TResponse>(
 }
 
 /// <summary>
-/// DescribeDelegationToken 1-3. A caller sees the tokens that name it, and others with DESCRIBE on the token or DESCRIBE_TOKENS on its
-/// owner. The response has their secrets.
+/// Handles DescribeDelegationToken 1-3: lists tokens, including their secrets. Callers see the tokens in which they are named. Other tokens
+/// require DESCRIBE on the token or DESCRIBE_TOKENS on its owner.
 /// </summary>
 public sealed class DescribeDelegationTokenHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeDelegationTokenRequest, DescribeDelegationTokenResponse>

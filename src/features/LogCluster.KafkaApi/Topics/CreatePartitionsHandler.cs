@@ -7,7 +7,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
 
-/// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
+/// <summary>
+/// Handles CreatePartitions 0-3 (KIP-195): adds partitions to topics. A broker on the active controller's node responds once its metadata
+/// contains the new partitions.
+/// </summary>
 public sealed class CreatePartitionsHandler(ControllerClient controller, MetadataCache metadata)
     : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
 {

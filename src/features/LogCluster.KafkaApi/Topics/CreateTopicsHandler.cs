@@ -6,7 +6,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
 
-/// <summary>CreateTopics 2-7. The response has the settings of each topic for a caller that may see them (KIP-525).</summary>
+/// <summary>Handles CreateTopics 2-7. The response includes each topic's configuration if the caller may describe it (KIP-525).</summary>
 public sealed class CreateTopicsHandler(TopicService topics) : ApiHandler<CreateTopicsRequest, CreateTopicsResponse>
 {
     protected override Admission Authorize(CreateTopicsRequest request, RequestContext context) =>
@@ -27,7 +27,7 @@ public sealed class CreateTopicsHandler(TopicService topics) : ApiHandler<Create
         await topics.CreateAsync(context.Sender, request, context.Version);
 }
 
-/// <summary>DeleteTopics 1-6: by name, or from version 6 on by id.</summary>
+/// <summary>Handles DeleteTopics 1-6: deletes topics by name, or by id from version 6.</summary>
 public sealed class DeleteTopicsHandler(TopicService topics, MetadataCache metadata) : ApiHandler<DeleteTopicsRequest, DeleteTopicsResponse>
 {
     protected override Admission Authorize(DeleteTopicsRequest request, RequestContext context) =>

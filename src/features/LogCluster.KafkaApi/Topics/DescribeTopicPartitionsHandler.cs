@@ -10,8 +10,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>
-/// DescribeTopicPartitions 0 (KIP-966): the requested topics, or all, sorted by name. A response has a limited number of partitions, and a
-/// cursor to the next page.
+/// Handles DescribeTopicPartitions 0 (KIP-966): describes the requested topics, or all topics, sorted by name. Responses are paginated by
+/// partition count, with a cursor to the next page.
 /// </summary>
 public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>

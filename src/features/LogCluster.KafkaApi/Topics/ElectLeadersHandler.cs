@@ -7,8 +7,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>
-/// ElectLeaders 0-2 (KIP-183, KIP-460). A request for all partitions gets results only of those that had an election or should have had
-/// one. Version 0 has no error for the whole request.
+/// Handles ElectLeaders 0-2 (KIP-183, KIP-460): triggers partition leader elections. A request for all partitions omits results for
+/// partitions that needed no election. Version 0 has no top-level error.
 /// </summary>
 public sealed class ElectLeadersHandler(ControllerClient controller) : ApiHandler<ElectLeadersRequest, ElectLeadersResponse>
 {

@@ -10,8 +10,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>
-/// Metadata 0-13: brokers, and topics by name or (10+) by id. It creates missing topics if the client and <c>auto.create.topics.enable</c>
-/// allow that, and waits so that the same response has them.
+/// Handles Metadata 0-13: describes brokers and topics. Topics are selected by name, or by id from version 10. If the client and
+/// <c>auto.create.topics.enable</c> allow it, missing topics are created and included in the same response.
 /// </summary>
 public sealed class MetadataHandler(
     TopicService topicService,

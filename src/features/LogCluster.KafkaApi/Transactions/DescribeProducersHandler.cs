@@ -10,7 +10,7 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.KafkaApi.Transactions;
 
 /// <summary>
-/// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas.
+/// Handles DescribeProducers 0 (KIP-664): lists a partition's producers and their open transactions. Any replica can respond.
 /// </summary>
 public sealed class DescribeProducersHandler(PartitionFinder finder, MetadataCache metadata, TimeProvider time)
     : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>

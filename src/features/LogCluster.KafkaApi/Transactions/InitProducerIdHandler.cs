@@ -8,8 +8,9 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Transactions;
 
 /// <summary>
-/// InitProducerId 0-5. An idempotent producer gets a new id with epoch 0, even if it names its current id (3+). For a transactional id the
-/// coordinator fences earlier producers, and returns the next epoch. PRODUCER_FENCED exists from version 4 on.
+/// Handles InitProducerId 0-5: assigns a producer id and epoch. An idempotent producer gets a new id with epoch 0, even if it names its
+/// current id (3+). For a transactional id the coordinator fences earlier producers, and returns the next epoch. PRODUCER_FENCED exists
+/// from version 4 on.
 /// </summary>
 public sealed class InitProducerIdHandler(TransactionCoordinator transactions, ProducerIdPool producerIds)
     : ApiHandler<InitProducerIdRequest, InitProducerIdResponse>

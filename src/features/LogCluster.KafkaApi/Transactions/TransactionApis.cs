@@ -23,8 +23,8 @@ internal static class TransactionApis
 }
 
 /// <summary>
-/// AddPartitionsToTxn 0-5: adds partitions to the transaction of a client (0-3), or for other brokers to several transactions (4+), which
-/// may only check them (KIP-890). PRODUCER_FENCED exists from version 2 on.
+/// Handles AddPartitionsToTxn 0-5: adds partitions to a transaction. Clients use versions 0-3. Brokers use later versions, which support
+/// several transactions and verify-only requests (KIP-890). PRODUCER_FENCED requires version 2.
 /// </summary>
 public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transactions, MetadataCache metadata, MemoryBudget interBrokerBudget)
     : ApiHandler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
@@ -137,9 +137,7 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
         );
     }
 
-    /// <summary>
-    /// Adds or verifies the partitions of one transaction. If one of the partitions does not exist, nothing is done for the others either.
-    /// </summary>
+    /// <summary>Adds or verifies the partitions of one transaction. If any partition does not exist, none is processed.</summary>
     private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> RunAsync(
         List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
         bool ofBroker,
@@ -178,7 +176,8 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
 }
 
 /// <summary>
-/// AddOffsetsToTxn 0-4: adds the partition of <c>__consumer_offsets</c> that holds a group. PRODUCER_FENCED exists from version 2 on.
+/// Handles AddOffsetsToTxn 0-4: adds a group's <c>__consumer_offsets</c> partition to a transaction. PRODUCER_FENCED exists from version 2
+/// on.
 /// </summary>
 public sealed class AddOffsetsToTxnHandler(TransactionCoordinator transactions, CoordinatorTopic offsetsTopic)
     : ApiHandler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
@@ -205,8 +204,8 @@ public sealed class AddOffsetsToTxnHandler(TransactionCoordinator transactions, 
 }
 
 /// <summary>
-/// EndTxn 0-5: commits or aborts. From version 5 on each transaction has an epoch of its own, and the response has the next one (KIP-890).
-/// PRODUCER_FENCED exists from version 2 on.
+/// Handles EndTxn 0-5: commits or aborts a transaction. From version 5, each transaction has its own producer epoch, and the response
+/// contains the next epoch (KIP-890). PRODUCER_FENCED requires version 2.
 /// </summary>
 public sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHandler<EndTxnRequest, EndTxnResponse>
 {
@@ -228,8 +227,8 @@ public sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHand
 }
 
 /// <summary>
-/// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether
-/// each transaction has an epoch of its own (KIP-1228).
+/// Handles WriteTxnMarkers 1-2: appends a coordinator's commit or abort markers to partitions that this node leads. Version 2 indicates
+/// whether each transaction has its own producer epoch (KIP-1228).
 /// </summary>
 public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget interBrokerBudget)
     : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
@@ -331,7 +330,10 @@ public sealed class DescribeTransactionsHandler(TransactionCoordinator transacti
     ) => await transactions.DescribeAsync(request);
 }
 
-/// <summary>ListTransactions 0-2: the request may filter by state, producer id, duration (1, KIP-994) and pattern (2, KIP-1152).</summary>
+/// <summary>
+/// Handles ListTransactions 0-2: lists transactions, optionally filtered by state, producer id, duration (v1, KIP-994) or id pattern (v2,
+/// KIP-1152).
+/// </summary>
 public sealed class ListTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
 {

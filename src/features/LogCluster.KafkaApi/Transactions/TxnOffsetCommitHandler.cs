@@ -13,13 +13,13 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Transactions;
 
 /// <summary>
-/// TxnOffsetCommit 0-6: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
-/// group's partition belongs to it; with version 5 it adds the partition (KIP-890). Version 6 has topic ids (KIP-1319).
+/// Handles TxnOffsetCommit 0-6: commits a group's offsets within a transaction. The transaction coordinator first verifies that the
+/// transaction includes the group's offsets partition, or adds that partition (v5+, KIP-890). Version 6 uses topic ids (KIP-1319).
 /// </summary>
 public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVerifier verifier, MetadataCache metadata, LiveConfig live)
     : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
-    /// <summary>The first version that adds the partition.</summary>
+    /// <summary>The first version that implicitly adds the group's offsets partition to the transaction.</summary>
     private const short AddingVersion = 5;
 
     /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>

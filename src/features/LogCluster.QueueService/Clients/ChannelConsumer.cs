@@ -7,7 +7,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>The channel-side state of a consumer.</summary>
-/// <param name="prefetch">0 for no limit.</param>
+/// <param name="prefetch">The maximum number of unacknowledged deliveries; 0 for no limit.</param>
 internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest request, int prefetch)
 {
     public const string PriorityArgument = "x-priority";
@@ -115,6 +115,6 @@ internal sealed class Feed(ChannelConsumer consumer, LeaderSession leaderSession
 
     public (long Count, long Bytes) Granted { get; set; }
 
-    /// <summary>Where a browser resumes in the next epoch.</summary>
+    /// <summary>The position at which a queue browser resumes in the leader session's next epoch.</summary>
     public List<long> Bookmark { get; set; } = [];
 }

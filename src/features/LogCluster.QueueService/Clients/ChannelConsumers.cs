@@ -10,7 +10,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// The consuming half of a channel: consumers, prefetch, delivery tags and settlements.
+/// Manages the consumers, prefetch limits, delivery tags and settlements of one channel.
 /// <para>
 /// Each leader gets credit for a consumer's whole free prefetch. Several leaders may share that capacity, under a global prefetch or for a
 /// partitioned topic. Excess deliveries are buffered here in arrival order, so no leader starves. After a short time they are requeued for
@@ -23,7 +23,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     private const int UnlimitedRoom = 1 << 16;
 
     /// <summary>
-    /// The number of messages exempt from a length limit for a busy consumer without prefetch. RabbitMQ sends as many ahead.
+    /// The number of messages exempt from a length limit for a busy consumer without prefetch. RabbitMQ sends the same number in advance.
     /// </summary>
     private const int UnlimitedReserve = 200;
 
@@ -32,7 +32,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>How long one leader gets credit exclusively. The time is limited because its queue may be empty by now.</summary>
     private const int OfferMs = 100;
 
-    /// <summary>How often consumers look for new partitions, in the topics that their queues do not own.</summary>
+    /// <summary>The interval at which consumers check for new partitions, for queues over existing Kafka topics.</summary>
     private const int PartitionCheckMs = 5_000;
 
     private static int CreditBytesMax => Knob.Of(512 << 10);
@@ -81,7 +81,10 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Whether work is waiting for a leader, a deadline or output buffer space.</summary>
     public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
 
-    /// <summary>The rest of <see cref="CloseAfterTransactionsAsync"/>. The owner must continue to flush until it completes.</summary>
+    /// <summary>
+    /// The background part of <see cref="CloseAfterTransactionsAsync"/>. The owner must continue calling <c>Flush</c> until this task
+    /// completes.
+    /// </summary>
     public Task DeferredClose { get; private set; } = Task.CompletedTask;
 
     public IEnumerable<ChannelConsumer> All => _byTag.Values;
@@ -173,8 +176,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     }
 
     /// <summary>
-    /// Completes when the leaders have delivered all that the <see cref="Credit"/> allows, including this connection's earlier publishes.
-    /// A leader that does not respond in time has no messages available, so a client never waits long.
+    /// Waits until the leaders have delivered all messages that the <see cref="Credit"/> allows, including this connection's earlier
+    /// publishes. A leader that times out is treated as empty, which bounds the client's wait.
     /// </summary>
     public async Task DrainAsync()
     {
@@ -557,7 +560,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     }
 
     /// <summary>A delivery received from a leader and not yet forwarded to the client.</summary>
-    /// <param name="Content">The message under a lease that outlives its report.</param>
+    /// <param name="Content">The message, with its own memory lease so that it outlives the leader's report.</param>
     private readonly record struct Arrival(
         Feed Feed,
         QueueReport.DeliveredMessage Message,

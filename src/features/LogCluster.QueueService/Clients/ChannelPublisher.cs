@@ -94,7 +94,7 @@ internal sealed class ChannelPublisher
     public Publication? LastInFlightTo(AmqpQueue queue) =>
         _underWay.LastOrDefault(sent => sent.Queues.Exists(target => target.Id == queue.Id)).Publication;
 
-    /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
+    /// <summary>Waits until all earlier publishes have reached their queues, so that the channel's next method sees them.</summary>
     public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to accept a message");
 
     /// <summary>
@@ -146,7 +146,7 @@ internal sealed class ChannelPublisher
             _session.InboundLimiter.ReleaseMessage(sent.InboundBytes);
     }
 
-    /// <summary>Confirms the messages that are done, with one call for each run of equal outcomes.</summary>
+    /// <summary>Confirms completed publishes, combining consecutive publishes with the same outcome into one callback.</summary>
     public void Flush()
     {
         while (_underWay.TryPeek(out var first) && first.Publication.IsDone)
@@ -173,7 +173,9 @@ internal sealed class ChannelPublisher
         }
     }
 
-    /// <summary>Returns whether the transaction is one batch of several messages, for a queue that rejects none of them.</summary>
+    /// <summary>
+    /// Returns whether the transaction's messages can be written as one batch, to a queue that cannot reject any of them.
+    /// </summary>
     private bool IsSingleWrite() =>
         _transaction is [{ Queues: [{ IsInMemory: false, IsDelayQueue: false } queue] }, _, ..]
         && queue.PartitionCount(Node.Image) == 1
@@ -230,7 +232,10 @@ internal sealed class ChannelPublisher
         return routed;
     }
 
-    /// <summary>Adds a queue or, if it stands for a temporary topic, the subscribers. A responder knows only the name.</summary>
+    /// <summary>
+    /// Adds a queue to a message's targets. If the queue represents a temporary topic, adds the subscribers instead, because responders
+    /// know only the name.
+    /// </summary>
     private void AddDirectTarget(AmqpQueue queue, Routed routed)
     {
         if (Declarations.IsGenerated(queue.Name) && _session.Topology.FindExchange(queue.VirtualHost, queue.Name) is { } topic)
@@ -299,7 +304,10 @@ internal sealed class ChannelPublisher
         return properties == message.Properties ? message : message.With(properties);
     }
 
-    /// <summary>Completes the routed head to a message with its own lease. Only a changed head requires a copy.</summary>
+    /// <summary>
+    /// Attaches the published body to the routed message, which receives its own memory lease. The body is copied only if the head has
+    /// changed.
+    /// </summary>
     private void AttachBody(Routed routed, AmqpMessage published) =>
         routed.Message =
             routed.Message == published.WithoutBody()

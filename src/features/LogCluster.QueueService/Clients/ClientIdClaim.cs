@@ -14,7 +14,9 @@ internal sealed class ClientIdClaim(ClientSession session)
 
     private (string VirtualHost, string ClientId) Key => (session.VirtualHost, session.ClientId);
 
-    /// <summary>Whether Qpid JMS has generated the id from a random UUID. Most connections then need no other node.</summary>
+    /// <summary>
+    /// Whether Qpid JMS generated the client id from a random UUID. Such ids are the common case, and need no check with other nodes.
+    /// </summary>
     private bool IsGenerated => session.ClientId.Split(':') is ["ID", var random, _] && Guid.TryParseExact(random, "D", out _);
 
     /// <summary>Claims the id. Returns false if it is in use, and throws <see cref="AmqpException"/> if that cannot be decided.</summary>

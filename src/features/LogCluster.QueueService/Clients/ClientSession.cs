@@ -26,7 +26,7 @@ internal sealed class ClientSession
     private RequestUsage? _usage;
 
     /// <summary>Creates the session of a connection in a virtual host.</summary>
-    /// <param name="user">The name that the property user-id of its messages must have.</param>
+    /// <param name="user">The required value of the user-id property in published messages.</param>
     public ClientSession(QueueFrontend frontend, Connection connection, string virtualHost, string user, IStrandOwner owner)
     {
         QueueFrontend = frontend;
@@ -55,7 +55,7 @@ internal sealed class ClientSession
 
     public string User { get; }
 
-    /// <summary>The name under which the client has connected; empty in AMQP 0-9-1.</summary>
+    /// <summary>The client id supplied when connecting; empty for AMQP 0-9-1.</summary>
     public string ClientId { get; init; } = "";
 
     public Uuid Id { get; }
@@ -119,7 +119,10 @@ internal sealed class ClientSession
         OutboundLimiter.Close();
     }
 
-    /// <summary>Calls <see cref="QueueRemover.RequireFlushedAsync"/>, unless an administrator is deleting the virtual host.</summary>
+    /// <summary>
+    /// Forwards a queue's blocked messages before a deletion, using <see cref="QueueRemover.RequireFlushedAsync"/>. Skipped when an
+    /// administrator deletes the virtual host.
+    /// </summary>
     public Task FlushBeforeDeletionAsync(AmqpQueue queue, Destination deleted) =>
         Permissions.HasEveryPermission ? Task.CompletedTask : QueueFrontend.Remover.RequireFlushedAsync(queue, deleted);
 
@@ -160,7 +163,7 @@ internal sealed class ClientSession
         await WaitForTopologyAsync();
     }
 
-    /// <summary>Completes when the topology of this node has every change that a client may know of.</summary>
+    /// <summary>Waits until this node's topology cache includes every change that a client could have observed.</summary>
     public Task WaitForTopologyAsync() =>
         Topology.HasLease ? Task.CompletedTask : Waits.UntilAsync(() => Topology.HasLease, "the leader of __amqp_topology");
 
@@ -193,7 +196,7 @@ internal sealed class ClientSession
     public Resource ResourceOf(string name, bool mustHash = false) =>
         Resource.Topic(ResourceNames.Of(VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash));
 
-    /// <summary>Returns both ACL names of a queue or exchange that does not exist yet.</summary>
+    /// <summary>Returns the Kafka resource and RabbitMQ name used to authorize a queue or exchange that does not exist yet.</summary>
     public Protection ProtectionOf(string name) => new(ResourceOf(name), new(VirtualHost, name));
 
     /// <summary>
@@ -250,7 +253,7 @@ internal sealed class ClientSession
         return Unlocked(queue);
     }
 
-    /// <summary>Returns the queue of the <see cref="DeliveryDelays"/>; null before its first use in this virtual host.</summary>
+    /// <summary>Returns the queue that implements <see cref="DeliveryDelays"/> in this virtual host; null before its first use.</summary>
     public AmqpQueue? FindDelayQueue() =>
         Topology.FindExchange(VirtualHost, DeliveryDelays.Exchange) is { } exchange ? Topology.DelayQueueOf(exchange) : null;
 

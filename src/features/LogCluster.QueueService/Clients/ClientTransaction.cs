@@ -16,7 +16,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 public sealed class ClientTransaction
 {
-    /// <summary>The estimated memory of a settlement, and of each target queue of a send.</summary>
+    /// <summary>The estimated bytes per buffered settlement, and per target queue of a buffered message.</summary>
     private const int EntryBytes = 64;
 
     /// <summary>How long a commit waits for an unavailable queue to apply an outcome that is already decided.</summary>
@@ -38,7 +38,7 @@ public sealed class ClientTransaction
 
     private AmqpContext Node => _session.Node;
 
-    /// <summary>Announces a send that its link has not processed yet. A commit waits for its <see cref="EndSend"/>.</summary>
+    /// <summary>Registers a message that its link has not processed yet. A commit waits for the matching <see cref="EndSend"/>.</summary>
     public void BeginSend()
     {
         Invariant.Check(_state == State.Open);
@@ -86,7 +86,7 @@ public sealed class ClientTransaction
         return EndAsync(isCommitted: false, "rolled_back");
     }
 
-    /// <summary>Buffers a routed message, and takes its lease.</summary>
+    /// <summary>Buffers a routed message until the commit, and takes ownership of its memory lease.</summary>
     internal void Add(EnlistedSend send)
     {
         if (TryCharge(send.Message.MemoryBytes + ((long)(send.Queues.Count + (send.DelayedTargets?.Count ?? 0)) * EntryBytes)))
@@ -103,7 +103,10 @@ public sealed class ClientTransaction
         _settlements.Add((channel, delivery, TryCharge(EntryBytes + annotations.Length) ? annotations : default));
     }
 
-    /// <summary>Makes the commit fail, and frees the sends at once. Clients ignore errors until they commit.</summary>
+    /// <summary>
+    /// Marks the transaction as failed, and frees its buffered messages. The commit reports the failure, because clients ignore earlier
+    /// errors.
+    /// </summary>
     public void Fail(string reason)
     {
         _failure ??= reason;
@@ -140,7 +143,7 @@ public sealed class ClientTransaction
         return new(_failure, IsInDoubt: false, Task.CompletedTask);
     }
 
-    /// <summary>Groups the work by partition. It checks the permissions again, because they may have been revoked.</summary>
+    /// <summary>Groups the transaction's sends and settlements by partition. Rechecks permissions, which may have been revoked.</summary>
     private CommitPlan Plan()
     {
         Invariant.Check(_arrivingCount == 0);
@@ -198,7 +201,10 @@ public sealed class ClientTransaction
         }
     }
 
-    /// <summary>Releases the work. Queue leaders ignore these settlements for prepared messages, which follow the stored outcome.</summary>
+    /// <summary>
+    /// Finishes the transaction, and releases its buffered sends and settlements. For prepared messages, queue leaders ignore these
+    /// settlements and apply the stored outcome.
+    /// </summary>
     private async Task EndAsync(bool isCommitted, string result)
     {
         Invariant.Check(_state != State.Ended);

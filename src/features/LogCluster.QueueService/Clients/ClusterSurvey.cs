@@ -62,7 +62,7 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
             .Where(result => result?.ResidentBytes > 0)
             .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
 
-    /// <summary>Counts what the connections of the other nodes use of a limit.</summary>
+    /// <summary>Returns the other nodes' total usage of a connection or channel limit.</summary>
     public async Task<int> UsageElsewhereAsync(CatalogKey limit)
     {
         var self = frontend.Node.Self.Value;

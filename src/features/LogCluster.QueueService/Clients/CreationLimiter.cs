@@ -13,7 +13,10 @@ internal sealed class CreationLimiter(ClientSession session)
     private readonly Queue<TaskCompletionSource> _waiting = new();
     private int _count;
 
-    /// <summary>Runs a creation in arrival order. Throws <see cref="AmqpException"/> if the client disconnects while it waits.</summary>
+    /// <summary>
+    /// Runs a queue creation when a slot is free, in arrival order. Throws <see cref="AmqpException"/> if the client disconnects while
+    /// waiting.
+    /// </summary>
     public async Task RunAsync(Func<Task> create)
     {
         try

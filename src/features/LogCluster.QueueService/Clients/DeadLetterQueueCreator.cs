@@ -8,17 +8,17 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Creates the dead-letter queue of an auto-created queue when its first poison message needs it. It acts as the queue's owner, and retries
-/// for as long as a permission or a limit prevents that. Thread-safe.
+/// Creates the dead-letter queue of an auto-created queue on its first poison message. Uses the queue owner's permissions, and retries
+/// while a missing permission or a limit prevents creation. Thread-safe.
 /// </summary>
 internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
 {
     private const int RetryPauseMs = 10_000;
 
-    /// <summary>The queues for which a creation is running, each with the reason why its last attempt failed.</summary>
+    /// <summary>The source queues whose dead-letter queue is being created, each with the last failure reason.</summary>
     private readonly ConcurrentDictionary<Uuid, string?> _running = new();
 
-    /// <summary>Makes one attempt. Throws <see cref="AmqpException"/>.</summary>
+    /// <summary>Makes one attempt to create a queue's dead-letter queue. Throws <see cref="AmqpException"/> on failure.</summary>
     public static Task CreateAsync(QueueFrontend frontend, AmqpQueue source, string name) =>
         DirectSession.UseAsync(
             frontend,
@@ -29,7 +29,9 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
             hasEveryPermission: source.Record.Owner.Length == 0 || RouteOwner.IsVirtualHost(source.Record.Owner)
         );
 
-    /// <summary>Starts a creation unless one is running. Returns false if an attempt has failed.</summary>
+    /// <summary>
+    /// Starts creating a queue's dead-letter queue, unless creation is in progress. Returns false if an attempt has failed.
+    /// </summary>
     public bool Request(AmqpQueue source)
     {
         if (_running.TryAdd(source.Id, null))

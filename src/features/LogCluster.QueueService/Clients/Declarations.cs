@@ -4,7 +4,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>The rules that the declarations of exchanges and of queues share.</summary>
+/// <summary>Naming and validation rules shared by exchange and queue declarations.</summary>
 internal static class Declarations
 {
     public const string GeneratedPrefix = ResourceNames.GeneratedPrefix;

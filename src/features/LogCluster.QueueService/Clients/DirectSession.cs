@@ -40,8 +40,8 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     /// <summary>
     /// Runs a callback on a new session. On completion, its settlements are stored and unacknowledged messages are requeued.
     /// </summary>
-    /// <param name="user">The name that the property user-id of its messages must have; empty for the node's own work.</param>
-    /// <param name="hasEveryPermission">For the work that RabbitMQ lets an administrator do without permissions.</param>
+    /// <param name="user">The required user-id property of published messages; empty for the node's own work.</param>
+    /// <param name="hasEveryPermission">Whether to bypass permissions, as RabbitMQ does for some administrator operations.</param>
     public static async Task UseAsync(
         QueueFrontend frontend,
         Caller caller,

@@ -6,7 +6,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Declares, deletes and binds exchanges, with RabbitMQ's checks in RabbitMQ's order.</summary>
+/// <summary>Declares, deletes and binds exchanges. Performs the same checks as RabbitMQ, in the same order.</summary>
 internal readonly struct ExchangeOperations(ClientSession session)
 {
     private const string Kind = "exchange";
@@ -24,7 +24,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
 
     public static bool IsDeletable(string name) => !Declarations.IsReserved(name) || name == DeliveryDelays.Exchange;
 
-    /// <summary>Creates the exchanges that every virtual host has, for its first connection.</summary>
+    /// <summary>Creates a virtual host's standard exchanges if they are missing, as on its first connection.</summary>
     public async Task DeclareStandardAsync()
     {
         foreach (var (name, type) in Standard)
@@ -37,8 +37,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
     }
 
     /// <summary>
-    /// Creates a temporary topic: a direct exchange, so that no wildcard matches it, with the name of an exclusive queue. That queue gets
-    /// no messages. It identifies the connection that may subscribe, and its binding keeps the auto-delete exchange alive.
+    /// Creates a temporary topic as a direct exchange, so that no wildcard matches it. The exchange is named after an exclusive queue,
+    /// which receives no messages. That queue identifies the connection that may subscribe, and its binding keeps the auto-delete exchange
+    /// alive.
     /// </summary>
     public async Task CreateTemporaryTopicAsync(string queue)
     {
@@ -248,7 +249,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
     }
 
     /// <summary>
-    /// Creates a delayed exchange after its delay queue, so no message finds the queue missing. Retries if an old queue is being deleted.
+    /// Creates a delayed exchange, creating its delay queue first so that the queue exists before any message arrives. Retries if an old
+    /// queue is being deleted.
     /// </summary>
     private async Task<ChangeResult> CreateDelayedAsync(ExchangeRecord exchange)
     {

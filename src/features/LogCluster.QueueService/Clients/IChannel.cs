@@ -8,11 +8,15 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal interface IChannel
 {
-    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> closes the channel. Thread-safe.</summary>
+    /// <summary>
+    /// Runs an action on the session's strand. If the action throws <see cref="AmqpException"/>, the channel closes. Thread-safe.
+    /// </summary>
     void Post(Action action);
 }
 
-/// <summary>The callbacks of <see cref="ChannelConsumers"/>.</summary>
+/// <summary>
+/// The protocol callbacks through which <see cref="ChannelConsumers"/> delivers messages and cancellations to the client.
+/// </summary>
 internal interface IConsumerChannel : IChannel
 {
     /// <summary>Whether the channel is about to close with an error.</summary>
@@ -21,14 +25,14 @@ internal interface IConsumerChannel : IChannel
     /// <summary>Whether the client's output buffer is full, so the service holds back messages that have no credit.</summary>
     bool IsOutputFull { get; }
 
-    /// <summary>Whether messages should stay in their queues for now, although the consumers have room.</summary>
+    /// <summary>Whether deliveries should pause, even though the consumers have free prefetch capacity.</summary>
     bool IsBusy => false;
 
     /// <summary>Schedules a flush of the publisher and the consumers at the end of this turn.</summary>
     void Touch();
 
     /// <summary>Delivers a message to a consumer.</summary>
-    /// <param name="tag">Names the delivery in its settlement.</param>
+    /// <param name="tag">The delivery tag, which the client uses to settle the message.</param>
     void Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message);
 
     /// <summary>Sends the result of <see cref="ChannelConsumers.TryGetAsync"/>.</summary>
@@ -39,7 +43,9 @@ internal interface IConsumerChannel : IChannel
     void Cancel(string consumerTag);
 }
 
-/// <summary>The callbacks of <see cref="ChannelPublisher"/>.</summary>
+/// <summary>
+/// The protocol callbacks through which <see cref="ChannelPublisher"/> sends confirms and returned messages to the client.
+/// </summary>
 internal interface IPublisherChannel : IChannel
 {
     /// <summary>Acks or nacks consecutive publishes, up to and including the given sequence number.</summary>
@@ -49,7 +55,7 @@ internal interface IPublisherChannel : IChannel
     void Return(AmqpMessage message);
 }
 
-/// <summary>What happened to a message before this delivery.</summary>
+/// <summary>A message's previous delivery attempts.</summary>
 /// <param name="IsRedelivered">Whether a client may have received it before.</param>
-/// <param name="FailureCount">The failed deliveries. A queue without a delivery limit counts only the first.</param>
+/// <param name="FailureCount">The number of failed deliveries. A queue without a delivery limit counts at most one.</param>
 public readonly record struct DeliveryHistory(bool IsRedelivered, int FailureCount);

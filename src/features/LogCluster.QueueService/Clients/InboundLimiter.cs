@@ -17,7 +17,7 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
 {
     private const long NotWaiting = long.MaxValue;
 
-    /// <summary>The divisor of the free budget that one connection may use, so that blocked connections leave memory for others.</summary>
+    /// <summary>Limits one connection to 1/N of the free budget, so that blocked connections leave memory for others.</summary>
     private const int BudgetParts = 16;
 
     /// <summary>The number of large messages that may be pending, so that their writes overlap a flush.</summary>
@@ -86,7 +86,7 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
         message.Release();
     }
 
-    /// <summary>Lets the receiving loop see the releases of this turn.</summary>
+    /// <summary>Publishes this turn's released byte counts to the receive loop, which may then resume reading.</summary>
     public void Flush()
     {
         _releasedMethods.Advance(_released.Methods);

@@ -6,9 +6,9 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Closes the client connections of an isolated node, so that the clients reconnect elsewhere. A node is isolated when it has had neither
-/// a controller nor a routing lease for the broker session timeout. The cluster has fenced it by then, but cannot notify it. A controller
-/// outage or a leader failover alone leaves one of the two. Thread-safe.
+/// Closes the client connections of an isolated node, so that the clients reconnect elsewhere. A node is isolated when it has had neither a
+/// controller nor a routing lease for the broker session timeout. The cluster has fenced it by then, but cannot notify it. A controller
+/// outage or a leader failover alone does not count as isolation. Thread-safe.
 /// </summary>
 internal sealed class IsolationMonitor(AmqpContext node, TopologyCache topology)
 {
@@ -18,14 +18,16 @@ internal sealed class IsolationMonitor(AmqpContext node, TopologyCache topology)
 
     private bool HasContact => topology.HasLease || !node.Gate.IsInDoubt;
 
-    /// <summary>Rejects a new connection with CONNECTION_FORCED, which clients retry.</summary>
+    /// <summary>Throws CONNECTION_FORCED if the node is isolated, to reject a new connection. Clients retry after this error.</summary>
     public void ThrowIfIsolated()
     {
         if (_hasTimedOut && !HasContact)
             throw CloseReason();
     }
 
-    /// <summary>Runs until the node stops. It counts its own checks, so a pause of this process does not count as isolation.</summary>
+    /// <summary>
+    /// Checks periodically for isolation until the node stops. Time is measured in checks, so a process pause does not count as isolation.
+    /// </summary>
     public async Task RunAsync(Registry<IOpenConnection> connections)
     {
         for (var silentMs = 0L; !node.IsStopped; await node.PauseAsync(CheckIntervalMs))

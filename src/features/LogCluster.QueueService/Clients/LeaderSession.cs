@@ -31,7 +31,7 @@ internal sealed class LeaderSession : ILinkReceiver
     private QueueUpdate? _next;
     private MessageGroups? _groups;
 
-    /// <summary>The consumer annotations in settlements that are not stored yet; null before the first.</summary>
+    /// <summary>The memory charge for consumer annotations in unstored settlements; null until the first annotation.</summary>
     private MemoryCharge? _annotations;
     private volatile int _leader = NodeId.None.Value;
     private volatile int _epoch;
@@ -68,7 +68,9 @@ internal sealed class LeaderSession : ILinkReceiver
 
     public int Partition => _partition;
 
-    /// <summary>The queue's current options. A change of its owner replaces the object that <see cref="Queue"/> refers to.</summary>
+    /// <summary>
+    /// The queue's current options. The options in <see cref="Queue"/> may be stale, because an owner change replaces the queue object.
+    /// </summary>
     public QueueOptions Options
     {
         get
@@ -100,7 +102,10 @@ internal sealed class LeaderSession : ILinkReceiver
     /// <summary>The number of consecutive reports rejected for lack of memory.</summary>
     public int RefusalCount { get; private set; }
 
-    /// <summary>Whether a settlement may carry annotations. One disposition may annotate any number of deliveries.</summary>
+    /// <summary>
+    /// Whether memory allows another settlement to carry annotations. The limit is needed because one disposition can annotate any number
+    /// of deliveries.
+    /// </summary>
     public bool HasRoomForAnnotations =>
         _annotations is null || _annotations.Bytes < Math.Min(AnnotationBytesMax, _annotations.Budget.FreeBytes / 8);
 
@@ -140,7 +145,10 @@ internal sealed class LeaderSession : ILinkReceiver
             }
         );
 
-    /// <summary>Records that the client has received a message of a group, which the channel then claims from each new leader.</summary>
+    /// <summary>
+    /// Records that the channel owns a message group, after delivering one of its messages. The channel reclaims the group from each new
+    /// leader.
+    /// </summary>
     public void OwnGroup(uint hash, long offset)
     {
         (_groups ??= new()).Assign(hash, _id, offset);

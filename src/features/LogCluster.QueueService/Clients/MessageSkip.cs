@@ -13,7 +13,10 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class MessageSkip(ClientSession session, SkipRequest request)
 {
-    /// <summary>Returns the queues that receive the message. Throws <see cref="AmqpException"/> rather than drop it unasked.</summary>
+    /// <summary>
+    /// Removes the message, and returns the queues that receive it. Throws <see cref="AmqpException"/> if the message would be discarded
+    /// without an explicit request.
+    /// </summary>
     public async Task<List<AmqpQueue>> RunAsync()
     {
         var queue = session.Readable(request.Queue);

@@ -14,20 +14,17 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session)
 {
-    /// <summary>The divisor of the free memory that is granted as credit, so that ordinary reports fit.</summary>
+    /// <summary>Limits byte credit to 1/N of the free memory, so that ordinary delivery reports fit.</summary>
     private const int CreditParts = 32;
 
     /// <summary>
-    /// How long a reservation initially lasts after the queue leader responds. It is short, because the queue may be empty by now. Each
-    /// further refusal doubles its time. If it ended before its message arrived, the consumer would lose its turn to all others that wait
-    /// for memory.
+    /// The initial lifetime of a memory reservation after the queue leader responds. It is short because the queue may now be empty, and
+    /// doubles with each rejected report. If a reservation expires too early, its consumer falls behind all others waiting for memory.
     /// </summary>
     private const int ReservationMsMin = 100;
     private const int ReservationDoublingsMax = 5;
 
-    /// <summary>
-    /// The transfer rate by which a reservation is extended, because a busy leader needs time to read and send a large message.
-    /// </summary>
+    /// <summary>The assumed transfer rate, used to extend a reservation while a busy leader reads and sends a large message.</summary>
     private const int ReservationBytesPerMs = 8 << 10;
 
     /// <summary>How long a reservation waits for the leader's response, so that an unresponsive leader cannot tie up memory.</summary>

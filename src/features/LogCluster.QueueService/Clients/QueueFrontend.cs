@@ -14,7 +14,7 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>The node services shared by all AMQP connections. Thread-safe.</summary>
 internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, NodeLinks Links, WriterTable Writers)
 {
-    /// <summary>The leader sessions of channels to queues, and the consumers of direct replies.</summary>
+    /// <summary>The local receivers of inter-node messages, by id: leader sessions and direct reply-to consumers.</summary>
     public Registry<ILinkReceiver> Addresses { get; } = new();
 
     public Registry<IOpenConnection> Connections { get; } = new();
@@ -31,7 +31,7 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 
-    /// <summary>Routes the link messages for channels to their <see cref="Addresses"/>.</summary>
+    /// <summary>Registers the handlers that route inter-node messages to the receivers in <see cref="Addresses"/>.</summary>
     public void RegisterHandlers()
     {
         Links.HandleInOrder<QueueReport>(OnReport);

@@ -11,7 +11,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Declares, purges and deletes the queues for one client, with RabbitMQ's checks in RabbitMQ's order.</summary>
+/// <summary>Declares, purges and deletes queues for one client. Performs the same checks as RabbitMQ, in the same order.</summary>
 internal sealed class QueueOperations(ClientSession session)
 {
     private const string Kind = "queue";
@@ -38,7 +38,9 @@ internal sealed class QueueOperations(ClientSession session)
         return (name, counts);
     }
 
-    /// <summary>Creates a missing queue on its first use, with every check of a declaration; see <see cref="AutoCreatedQueues"/>.</summary>
+    /// <summary>
+    /// Creates a missing queue on first use, with the same checks as an explicit declaration; see <see cref="AutoCreatedQueues"/>.
+    /// </summary>
     public async Task AutoCreateAsync(string name)
     {
         if (session.Topology.FindQueue(session.VirtualHost, name) is { } known)
@@ -173,7 +175,9 @@ internal sealed class QueueOperations(ClientSession session)
             new ForwardingRoute(queue, new(record, queue.Policy), session.Topology, Node).FindDenial() is null;
     }
 
-    /// <summary>Returns whether this user takes over a subscription, so that its own topic permission selects the messages.</summary>
+    /// <summary>
+    /// Returns whether this user should become a subscription's owner, so that this user's topic permissions filter the messages.
+    /// </summary>
     private bool IsNewSubscriber(AmqpQueue queue) =>
         queue.Subscription is not null
         && RouteOwner.IsVirtualHost(OwnerOf(queue))

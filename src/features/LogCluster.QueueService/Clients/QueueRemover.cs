@@ -12,9 +12,9 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Prevents a deletion from discarding the messages that wait at an operator's length limit (decision 0042). Their source first flushes
-/// them into the <see cref="QueueCapacityCheck.FlushReserve"/> of their targets. If some remain, an explicit deletion fails, and an
-/// exclusive queue outlives its connection. Thread-safe.
+/// Prevents a deletion from discarding messages that are blocked by a target queue's operator length limit (decision 0042). The source
+/// queue first flushes them into the targets' <see cref="QueueCapacityCheck.FlushReserve"/>. If messages remain, an explicit deletion
+/// fails, and an exclusive queue outlives its connection. Thread-safe.
 /// </summary>
 internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
@@ -26,8 +26,8 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
     /// <summary>Returns whether an exclusive queue remains only to forward its dead letters.</summary>
     public bool IsDeferred(AmqpQueue queue) => Volatile.Read(ref _deferred).Contains(queue.Id);
 
-    /// <summary>Flushes the waiting messages of a queue. Throws <see cref="AmqpException"/> if some remain.</summary>
-    /// <param name="deleted">The queue itself, or the exchange of a delay queue.</param>
+    /// <summary>Forwards a queue's blocked messages before a deletion. Throws <see cref="AmqpException"/> if any remain.</summary>
+    /// <param name="deleted">The object being deleted: the queue, or the exchange that owns a delay queue.</param>
     public async Task RequireFlushedAsync(AmqpQueue queue, Destination deleted)
     {
         if (!await TryFlushAsync(queue))
@@ -53,7 +53,7 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
         return true;
     }
 
-    /// <summary>Flushes the temporary queues of this node, which its shutdown deletes.</summary>
+    /// <summary>Forwards the blocked messages of this node's temporary queues before shutdown deletes those queues.</summary>
     public async Task FlushTemporaryAsync() =>
         await topology.Queues.Where(queue => queue.Record.Node == node.Self.Value).Select(TryFlushAsync).InOrderAsync();
 
@@ -71,7 +71,10 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
         ImmutableInterlocked.Update(ref _deferred, ids => ids.Remove(queue.Id));
     }
 
-    /// <summary>Returns false if messages still wait after the timeout. A queue that has no leader throughout can be deleted.</summary>
+    /// <summary>
+    /// Forwards a queue's blocked messages, and returns false if any remain after the timeout. Returns true if the queue had no leader
+    /// throughout.
+    /// </summary>
     private async Task<bool> TryFlushAsync(AmqpQueue queue)
     {
         if (!topology.HasOperatorLimit(queue.VirtualHost))
@@ -90,7 +93,9 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
         return true;
     }
 
-    /// <summary>Starts or extends the flush of each partition with waiting messages, and returns the counts before it.</summary>
+    /// <summary>
+    /// Starts or extends the flush of each partition with waiting messages, and returns the counts from before the flush.
+    /// </summary>
     private async Task<List<QueueCounts?>> FlushOnceAsync(AmqpQueue queue) =>
         await Enumerable
             .Range(0, queue.PartitionCount(node.Image))

@@ -84,7 +84,8 @@ internal sealed class ReplyConsumer : ILinkReceiver
     }
 
     /// <summary>
-    /// Passes on the replies that the client has room for. Throws <see cref="AmqpException"/> if a sender has waited too long.
+    /// Delivers buffered replies while the client can accept them. Throws <see cref="AmqpException"/> if a sender has been blocked too
+    /// long.
     /// </summary>
     public void Flush()
     {

@@ -3,8 +3,8 @@ using LogCluster.QueueService.Publishing;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Sends a channel's direct replies in order. Each call to another node copies the body, so a message goes to its existing addresses one at
-/// a time. Used only on the strand.
+/// Sends a channel's direct replies in order. Each call to another node copies the body, so a reply with several recipients is sent to one
+/// at a time. Used only on the strand.
 /// </summary>
 internal sealed class ReplySender(ClientSession session)
 {

@@ -3,14 +3,14 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>A request to declare a queue. It is created unless it exists, and must otherwise have these properties.</summary>
+/// <summary>A request to declare a queue. A missing queue is created; an existing queue must have the same properties.</summary>
 /// <param name="Name">The queue name; empty for a server-generated name.</param>
 public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, bool AutoDelete, FieldTable Arguments)
 {
     /// <summary>Whether to check only that the name exists, ignoring the other properties.</summary>
     public bool Passive { get; init; }
 
-    /// <summary>Whether the service creates the queue for a link. It may then have a reserved name, and has priorities.</summary>
+    /// <summary>Whether the queue is created for an AMQP 1.0 link. Such queues may use reserved names, and support priorities.</summary>
     internal bool IsForLink { get; init; }
 
     internal Subscription? Subscription { get; init; }
@@ -48,7 +48,7 @@ public sealed record BindingRequest(string Source, string Target, bool IsToQueue
 }
 
 /// <summary>A request to start a consumer.</summary>
-/// <param name="NoAck">Its messages count as acknowledged when they are delivered.</param>
+/// <param name="NoAck">Whether messages are acknowledged automatically on delivery.</param>
 internal sealed record ConsumeRequest(string Tag, bool NoAck, bool Exclusive, FieldTable Arguments)
 {
     /// <summary>A valid JMS selector; empty for all messages.</summary>
@@ -61,7 +61,7 @@ internal sealed record ConsumeRequest(string Tag, bool NoAck, bool Exclusive, Fi
 /// <summary>A request to publish a message to an exchange.</summary>
 /// <param name="Exchange">Empty for the default exchange, whose key is the name of a queue.</param>
 /// <param name="Mandatory">Whether to return the message if it is unroutable.</param>
-/// <param name="BodyBytes">The size of its body, which the message lacks if that is too large.</param>
+/// <param name="BodyBytes">The declared body size. An oversized body is omitted from <c>Message</c>.</param>
 internal readonly record struct PublishRequest(string Exchange, string Key, bool Mandatory, AmqpMessage Message, ulong BodyBytes)
 {
     /// <summary>Whether the message must wait for its delivery time; see <see cref="DeliveryDelays"/>.</summary>

@@ -19,14 +19,19 @@ internal sealed class SessionAdmission(QueueFrontend frontend, string user, stri
 
     private CatalogKey OfChannels => OfUser with { Name = AmqpLimits.Channels };
 
-    /// <summary>Counts what this node's connections use of a limit.</summary>
+    /// <summary>Returns this node's usage of a connection or channel limit.</summary>
     public static int UsageOf(CatalogKey limit, QueueFrontend frontend) =>
         frontend.Connections.All.Sum(open => open.Admission.UsageOf(limit));
 
-    /// <summary>Counts the connection. Throws <see cref="AmqpException"/> if its user or virtual host is at the limit.</summary>
+    /// <summary>
+    /// Admits the connection and counts it towards the connection limits. Throws <see cref="AmqpException"/> if its user or virtual host is
+    /// at the limit.
+    /// </summary>
     public Task OpenAsync() => AdmitAsync([OfHost, OfUser], () => _isOpen = true);
 
-    /// <summary>Counts a channel. Throws <see cref="AmqpException"/> if the user is at the limit.</summary>
+    /// <summary>
+    /// Admits a channel and counts it towards the channel limit. Throws <see cref="AmqpException"/> if the user is at the limit.
+    /// </summary>
     public Task OpenChannelAsync() => AdmitAsync([OfChannels], () => Interlocked.Increment(ref _channelCount));
 
     public void CloseChannel() => Interlocked.Decrement(ref _channelCount);

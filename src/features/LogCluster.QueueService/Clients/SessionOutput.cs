@@ -12,7 +12,9 @@ internal sealed class SessionOutput(ClientSession session)
     /// <summary>The unsent bytes above which methods that produce output must wait.</summary>
     private const int UnsentBytesMax = 4 << 20;
 
-    /// <summary>The smallest buffer that can spill. Smaller ones usually fit into the socket buffer, and avoid an extra copy.</summary>
+    /// <summary>
+    /// The minimum size of a buffer that may spill to disk. Smaller buffers usually fit the socket buffer, so they skip the extra copy.
+    /// </summary>
     private const int SpillableBytesMin = 2 << 20;
 
     /// <summary>How long a large buffer stays in memory while other deliveries wait for memory.</summary>

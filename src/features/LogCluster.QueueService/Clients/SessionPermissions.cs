@@ -10,8 +10,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Authorizes one client of the queue service, on every path (decision 0042). ACLs have no exchange resource type, so an exchange is
-/// treated as the topic of the same name.
+/// Authorizes all queue service operations of one client (decision 0042). ACLs have no exchange resource type, so an exchange is treated as
+/// the topic of the same name.
 /// </summary>
 internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 {
@@ -37,7 +37,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
             ? RouteOwner.ForVirtualHost(caller)
             : $"{RoutePermissions.AsOwner(caller, node.Authorizer.Policy is not null)}";
 
-    /// <summary>Returns the owner for a route from one queue or exchange to another.</summary>
+    /// <summary>Returns the owner value to store when this client creates a route between two queues or exchanges.</summary>
     public string AsOwnerOfRoute(Protection source, Protection target) =>
         AsOwner(
             !source.NeedsResource
@@ -46,7 +46,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
                 && _access.CatalogPermits(AclOperation.Write, target.Permission)
         );
 
-    /// <summary>Returns the owner for a queue or exchange.</summary>
+    /// <summary>Returns the owner value to store when this client declares a queue or exchange.</summary>
     /// <param name="next">The dead-letter or alternate exchange in its arguments, or null.</param>
     public string AsOwnerOf(Protection declared, string? next) =>
         next is null
@@ -62,7 +62,10 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
             throw TopicRefusal(kind, exchange, key);
     }
 
-    /// <summary>Throws if <see cref="AmqpAccess.FindForbiddenTopic"/> finds a routing key.</summary>
+    /// <summary>
+    /// Throws if a topic permission forbids publishing these routing keys to the target queues; see
+    /// <see cref="AmqpAccess.FindForbiddenTopic"/>.
+    /// </summary>
     public void RequireTopics(List<AmqpQueue> targets, List<string> keys)
     {
         if (_access.FindForbiddenTopic(targets, keys) is { } key)
@@ -116,8 +119,8 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         );
 
     /// <summary>
-    /// Throws if a limit of zero connections or channels locks the client out, for calls that have no connection to count. The limit of a
-    /// virtual host exempts administrators, who maintain it meanwhile.
+    /// Throws if a connection or channel limit of zero blocks the client. Used for calls without an AMQP connection. Administrators are
+    /// exempt from the virtual host's limit, so that they can perform maintenance.
     /// </summary>
     public void RequireUnblocked(string host)
     {
@@ -149,7 +152,8 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         (_access with { HasEveryPermission = true }).Allows(operation, target);
 
     /// <summary>
-    /// Returns the missing permission and audits the denial, or returns null. As for topics, cluster ACLs can grant create and delete.
+    /// Authorizes an operation. Returns null if allowed; otherwise audits the denial and returns the missing permission. As with topics,
+    /// cluster ACLs can grant create and delete.
     /// </summary>
     public string? FindDenial(AclOperation operation, Protection target) =>
         operation is AclOperation.Create or AclOperation.Delete && _access.OfKafka.Allows(operation, Resource.Cluster)

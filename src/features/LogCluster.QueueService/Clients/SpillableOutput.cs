@@ -29,7 +29,7 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
 
     public int MemoryBytes => _isInMemory ? Length : SpilledMemoryBytes;
 
-    /// <summary>Moves the bytes to disk. Only the first call tries; if the disk has no room, the bytes stay in memory.</summary>
+    /// <summary>Spills the buffer to disk. Only the first call has an effect. If the disk is full, the buffer stays in memory.</summary>
     public void SpillOnce()
     {
         lock (_lock)

@@ -16,7 +16,9 @@ internal readonly struct SubscriptionOperations(ClientSession session)
         session.FindQueue(named.QueueName, AclOperation.Read)?.Subscription
         ?? throw session.NotFound("subscription", Excerpt.Of(named.Name));
 
-    /// <summary>Creates the queue of a durable or shared subscription. Another topic or filter replaces one that is not in use.</summary>
+    /// <summary>
+    /// Creates the queue of a durable or shared subscription. An unused subscription is replaced if its topic or filter differs.
+    /// </summary>
     public async Task DeclareAsync(Subscription wanted)
     {
         var (name, queues) = (wanted.QueueName, new QueueOperations(session));
@@ -51,7 +53,9 @@ internal readonly struct SubscriptionOperations(ClientSession session)
             throw InUse(wanted);
     }
 
-    /// <summary>Binds a subscription's queue to its topic. A user who may only read it leaves an existing binding as it is.</summary>
+    /// <summary>
+    /// Binds a subscription's queue to its topic. If the user lacks write permission on the queue, an existing binding is left unchanged.
+    /// </summary>
     public Task BindAsync(string name, (string Exchange, string Key) topic) =>
         session.Readable(name) is var queue
         && !session.Permissions.Allows(AclOperation.Write, queue.Protection)

@@ -48,7 +48,9 @@ internal sealed class UnsettledDeliveries
         PushedCount -= delivery.Consumer is null ? 0 : 1;
     }
 
-    /// <summary>Finds the deliveries that a method names. With <paramref name="multiple"/>, tag 0 stands for all.</summary>
+    /// <summary>
+    /// Returns the deliveries that an ack, nack or reject refers to. With <paramref name="multiple"/>, tag 0 selects all deliveries.
+    /// </summary>
     public List<UnsettledDelivery> Select(ulong tag, bool multiple)
     {
         var named = _byTag.GetValueOrDefault(tag)?.Value;

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// Authorizes access to virtual hosts. A caller may use a virtual host if an ACL or a RabbitMQ permission covers any name in it, existing
-/// or not. There is no separate permission that an upgrade would have to grant. Not thread-safe.
+/// or not. No separate virtual host permission exists, so upgrades require no new grants. Not thread-safe.
 /// </summary>
 internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller caller)
 {
@@ -31,7 +31,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
 
     private readonly Access _access = new(frontend.Node.Authorizer, caller, Request) { UsesOnlyAcls = true };
 
-    /// <summary>The last virtual host that was allowed, and the ACLs that did so.</summary>
+    /// <summary>The most recently authorized virtual host, cached with the ACL image used for the decision.</summary>
     private (string? Host, AclImage? Acls) _allowed;
 
     /// <summary>Whether the caller may use at least one virtual host.</summary>
@@ -98,8 +98,8 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
             .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasPermissionOn(Resource.Topic(name)));
 
     /// <summary>
-    /// Returns whether existing resources must be checked too. Those in "/" keep their ACL names when a later virtual host takes their
-    /// prefix.
+    /// Returns whether authorization must also check existing resources. Resources in "/" retain their ACL names even if a newer virtual
+    /// host uses the same prefix.
     /// </summary>
     private bool MayHaveOlderNames(string host) => host == ResourceNames.DefaultVirtualHost && HasPermissionOnAnyName;
 

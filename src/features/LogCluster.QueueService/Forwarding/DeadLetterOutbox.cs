@@ -48,7 +48,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private static int LetterBatchBytes => Knob.Of(256 << 10);
 
-    /// <summary>The maximum batch length. Building a batch blocks other queues.</summary>
+    /// <summary>The maximum number of dead letters per batch, because building a batch blocks other queues.</summary>
     private static int LettersPerBatch => Knob.Of(256);
 
     private readonly LinkedList<DeclaredNotes.LetterRun> _tail = [];
@@ -59,7 +59,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>The current batch if it is not kept in memory; otherwise null.</summary>
     private UnreadBatch? _unread;
 
-    /// <summary>The room for the next batch. A batch that was planned is always sent, because its target may already have it.</summary>
+    /// <summary>
+    /// The target's capacity for the next batch. An already planned batch is sent regardless, because the target may have received it.
+    /// </summary>
     private Room _room = Room.Unlimited;
     private ErrorCode _refusal;
     private long _progressMs = services.Node.MonotonicMs;
@@ -75,7 +77,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public bool IsStuck => !IsEmpty && Node.MonotonicMs - _progressMs >= StuckAfterMs;
 
-    /// <summary>Whether the target is stuck and on disk, and so may be waiting for the space that these letters occupy.</summary>
+    /// <summary>
+    /// Whether the target is a stuck disk-backed queue, which may be waiting for the disk space that these dead letters occupy.
+    /// </summary>
     public bool MayLackSpace => IsStuck && !(WaitsForRoom && _room.IsFull) && Target is { IsInMemory: false };
 
     /// <summary>
@@ -110,7 +114,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private AmqpQueue? Target => services.Topology.FindQueue(state.Queue);
 
-    /// <summary>Adds a letter to the list. Returns false if it belongs in the tail.</summary>
+    /// <summary>
+    /// Adds a dead letter to the individually stored offsets. Returns false if the letter must go into the run-length encoded tail instead.
+    /// </summary>
     public bool TryList(long offset)
     {
         if (_tail.Count > 0 || (IsStuck && state.Offsets.Count >= LettersPerBatch))
@@ -252,7 +258,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public void Complete(IReadOnlyList<OutgoingBatch> refused) => RemoveFirst(refused.Count == 0 ? state.SentCount : 0);
 
-    /// <summary>Updates the room of the target before a step. It waits for room unless that step has a batch to complete.</summary>
+    /// <summary>
+    /// Refreshes the target's free capacity before a shipper step. Waits for capacity, unless the step has an in-flight batch to complete.
+    /// </summary>
     private async ValueTask MeasureRoomAsync()
     {
         var mayWait = _room.IsFull && state.SentCount == 0;
@@ -354,8 +362,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     }
 
     /// <summary>
-    /// Reads the next batch, and drops undeliverable letters. Returns nothing if the outbox is then empty or its first letter must stay
-    /// unread.
+    /// Reads the next batch, and drops undeliverable letters. Returns an empty list if the outbox is then empty, or its first letter is too
+    /// large to keep in memory.
     /// </summary>
     private List<AmqpMessage> NextBatch(AmqpQueue? target, int countMax)
     {
@@ -383,7 +391,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Returns whether the first letters are small enough to stay in memory until they are delivered.</summary>
     private bool Fit(int count) => router.SizeOf(state.Offsets[..count]) <= Math.Max(RoomBytes, DeadLetterRouter.KeptLetterBytesMax);
 
-    /// <summary>Plans the first letters as an unread batch, and returns placeholder records.</summary>
+    /// <summary>Plans a batch of the first dead letters without loading their content, and returns placeholder records.</summary>
     private List<OutgoingRecord> LeaveUnread(int count, AmqpQueue target)
     {
         _unread = new(target, count, router.SizeOf(state.Offsets[..count]));
@@ -393,7 +401,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>
     /// Reads the first letters. Returns null if the log has lost one, because the target could not deduplicate a partial batch.
     /// </summary>
-    /// <param name="retain">Makes a borrowed letter outlive the read.</param>
+    /// <param name="retain">Retains a borrowed message, so that it stays valid after the read.</param>
     private List<AmqpMessage>? ReadFirst(int count, Func<AmqpMessage, AmqpMessage> retain)
     {
         var messages = router.Compose(state.Offsets[..count]).Select(one => one.Message).OfType<AmqpMessage>().Select(retain).ToList();

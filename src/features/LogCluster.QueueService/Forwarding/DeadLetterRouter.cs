@@ -149,7 +149,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>Runs an action in a later turn, once the current letters are delivered or stuck, or after a short timeout.</summary>
     public void AfterArrival(Action action) => _waiters.Add(new(action, Node.MonotonicMs + ArrivalMsMax));
 
-    /// <summary>Runs the actions whose wait the last turn has ended. Call it outside the lock of the window.</summary>
+    /// <summary>Runs the callbacks whose wait completed in the last turn. Call outside the window's lock.</summary>
     public void NotifyWaiters()
     {
         if (_waiters.Count == 0)
@@ -178,7 +178,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>Lets the outboxes use the <see cref="QueueCapacityCheck.FlushReserve"/> for a short time.</summary>
     public void Flush() => Volatile.Write(ref _flushEndMs, Node.MonotonicMs + FlushMs);
 
-    /// <summary>Adds the state of the letters that a deletion of the queue would discard.</summary>
+    /// <summary>
+    /// Adds flags to the queue counts that show whether dead letters are pending or blocked. Deleting the queue would discard those
+    /// letters.
+    /// </summary>
     public QueueCounts WithDeadLetters(QueueCounts counts)
     {
         (counts.HasDeadLetters, counts.WaitsForRoom) = (!IsEmpty, _outboxes.Values.Any(outbox => outbox.WaitsForRoom));
@@ -207,7 +210,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         NotifyWaiters();
     }
 
-    /// <summary>Reads letters as their queues get them; see <see cref="IQueueStore.Read(IReadOnlyList{long})"/>.</summary>
+    /// <summary>
+    /// Reads dead letters in the form that their target queues receive; see <see cref="IQueueStore.Read(IReadOnlyList{long})"/>.
+    /// </summary>
     public IEnumerable<(long Offset, AmqpMessage? Message)> Compose(IReadOnlyList<long> offsets)
     {
         var keptCount = 0;
@@ -464,7 +469,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     }
 
     /// <summary>The routing and delivery state of one dead letter.</summary>
-    /// <param name="notBeforeMs">It is not routed before this time, on the monotonic clock.</param>
+    /// <param name="notBeforeMs">The earliest monotonic time at which the letter may be routed.</param>
     private sealed class Letter(DeathReason reason, long notBeforeMs)
     {
         public DeathReason Reason => reason;

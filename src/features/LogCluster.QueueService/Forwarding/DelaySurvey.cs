@@ -21,7 +21,7 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
 {
     private const int PollIntervalMs = 250;
 
-    /// <summary>How long a result is retained at least. No other scan of its topic starts meanwhile.</summary>
+    /// <summary>The minimum time for which a scan result is cached. The topic is not rescanned during this time.</summary>
     private const int RetainedMsMin = 4 * PollIntervalMs;
 
     /// <summary>How long a result is retained, as a multiple of the duration of its scan.</summary>
@@ -58,7 +58,10 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
         return lastDueMs;
     }
 
-    /// <summary>Responds to an inquiry, and starts a scan if necessary. Returns null if this node cannot scan the topic.</summary>
+    /// <summary>
+    /// Responds to an inquiry about a queue's delayed messages, starting a scan if necessary. Returns null if this node cannot scan the
+    /// topic.
+    /// </summary>
     public DelayInquiry? Serve(DelayInquiry inquiry)
     {
         if (!topology.HasLease || topology.FindQueue(inquiry.Queue) is null || topology.FindQueue(inquiry.DelayQueue) is not { } delayQueue)
@@ -189,7 +192,7 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
         /// <summary>The latest delivery time for each queue that has messages.</summary>
         public Dictionary<Uuid, long> LastDueMs { get; } = [];
 
-        /// <summary>Null while the scan runs, and false if it has failed.</summary>
+        /// <summary>The scan's status: null while running, true after success, and false after failure.</summary>
         public bool? IsComplete { get; set; }
     }
 }

@@ -32,13 +32,13 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 /// <summary>The leader-side state of a consumer. Credit and deliveries count from the start of its channel's epoch.</summary>
 internal sealed class QueueConsumer(QueueUpdate.ConsumerState state, AttachedChannel channel)
 {
-    /// <summary>The consumer as its channel has described it in the current epoch.</summary>
+    /// <summary>The consumer's state, as reported by its channel in the current epoch.</summary>
     public QueueUpdate.ConsumerState State { get; set; } = state;
 
-    /// <summary>The cursor that finds its messages; null if it takes the head of the queue.</summary>
+    /// <summary>The cursor that finds this consumer's messages; null if the consumer reads from the head of the queue.</summary>
     public QueueSearch? Search { get; set; }
 
-    /// <summary>The number of its last delivery from a cursor, which orders the round-robin of such consumers.</summary>
+    /// <summary>The sequence number of this consumer's last cursor delivery, which determines its round-robin position.</summary>
     public long LastTurn { get; set; }
 
     public int Id => State.Id;

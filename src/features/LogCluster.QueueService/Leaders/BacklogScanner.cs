@@ -10,7 +10,7 @@ using LogCluster.Rules.Selectors;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Reads a queue for its cursors, in short steps. Use it under the window's lock.
+/// Scans a queue in short steps to find the messages that match its cursors. Requires the window's lock.
 /// <code>
 /// 1. Requeued messages come first, and are shown to the cursors that have passed them.
 /// 2. Otherwise the cursor that has waited longest chooses the position. The correlation index may move it ahead.
@@ -20,7 +20,7 @@ namespace LogCluster.QueueService.Leaders;
 /// <param name="memory">The index grows while it is smaller than the free part of this budget.</param>
 internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, MemoryBudget memory, AmqpContext node)
 {
-    /// <summary>The selector work after which a step ends: about a millisecond.</summary>
+    /// <summary>The selector evaluation limit per scan step, equivalent to about one millisecond.</summary>
     private static int StepsPerTurn => Knob.Of(100_000);
 
     private const int RetryPauseMs = 200;
@@ -38,7 +38,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
     public long SizeBytes =>
         (_index?.SizeBytes ?? 0) + Searches.Sum(search => (long)MessageSelector.MemoryBytesOf(search.Selector?.Text ?? ""));
 
-    /// <summary>Returns the monotonic time at which another step has work, which may be in the past.</summary>
+    /// <summary>Returns the monotonic time when the next scan step is due, which may be in the past.</summary>
     public long NextDueMs()
     {
         if (Searches.Exists(search => search is { IsActive: true, Browser.IsPassComplete: true }))
@@ -73,7 +73,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         _retryAtMs = node.MonotonicMs + RetryPauseMs;
     }
 
-    /// <summary>Moves the cursors as far as that requires no read: to a browser's next pass, or to the next hit in the index.</summary>
+    /// <summary>Advances cursors without reading the log: to a browser's next pass, or to the next correlation index match.</summary>
     private void Reposition()
     {
         foreach (var search in Searches.Where(search => search.IsActive))
@@ -174,7 +174,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
             search.Cursor.Add(record);
     }
 
-    /// <summary>Evaluates a selector, and charges its work like that of routing.</summary>
+    /// <summary>Returns whether a message matches a search's selector, and charges the evaluation to the routing throttle.</summary>
     private bool Matches(QueueSearch search, JmsFields fields)
     {
         if (search.Selector is null)
@@ -199,12 +199,14 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
 
     public BrowseOrder? Browser { get; init; }
 
-    /// <summary>The groups of the queue, and the channel that may get only its own and unassigned ones; null without groups.</summary>
+    /// <summary>
+    /// Restricts the search to message groups that are unassigned or owned by the given channel; null if the queue has no groups.
+    /// </summary>
     public (MessageGroups Groups, Uuid Channel)? Membership { get; init; }
 
     public int ConsumerCount { get; set; }
 
-    /// <summary>The monotonic time until which its user is throttled.</summary>
+    /// <summary>The monotonic time until which the search is paused because its user is throttled.</summary>
     public long PausedUntilMs { get; set; } = long.MinValue;
 
     /// <summary>Whether an evaluation has exceeded its limit. The consumers are then cancelled, since they would miss a message.</summary>
@@ -228,7 +230,7 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
         }
     }
 
-    /// <summary>Applies the filter, except for the selector.</summary>
+    /// <summary>Returns whether a record passes the browser or message group filter. Does not evaluate the selector.</summary>
     public bool Includes(OpenRecord record) =>
         Browser?.Includes(record) ?? (Membership is not var (groups, channel) || groups.IsOpenTo(channel, record.Facts.GroupHash));
 }

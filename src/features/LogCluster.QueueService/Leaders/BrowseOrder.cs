@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class BrowseOrder
 {
-    /// <summary>The pass that follows new messages, whatever their priority.</summary>
+    /// <summary>The priority value that marks the final pass, which returns new messages of any priority.</summary>
     private const int LastPass = -1;
 
     private readonly QueueCursor _cursor;
@@ -20,7 +20,7 @@ internal sealed class BrowseOrder
     private int _nextPriority = LastPass;
 
     /// <summary>Starts or resumes browsing with a cursor.</summary>
-    /// <param name="bookmark">Where to resume; empty to begin.</param>
+    /// <param name="bookmark">The position at which to resume; empty to start from the beginning.</param>
     public BrowseOrder(QueueCursor cursor, QueueCursors queue, List<long> bookmark)
     {
         _cursor = cursor;

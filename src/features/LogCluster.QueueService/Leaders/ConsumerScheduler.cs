@@ -4,7 +4,9 @@ namespace LogCluster.QueueService.Leaders;
 /// Selects the consumer for the next message, round-robin as in RabbitMQ. A consumer without credit at its turn leaves the rotation, and
 /// rejoins at the end when it gets credit. Higher priorities come first. Not thread-safe.
 /// </summary>
-/// <param name="hasSingleActive">Only one consumer gets messages until it leaves: the oldest of the highest priority.</param>
+/// <param name="hasSingleActive">
+/// Whether only one consumer receives messages until it leaves. The oldest consumer with the highest priority is chosen.
+/// </param>
 internal sealed class ConsumerScheduler(bool hasSingleActive)
 {
     private readonly List<QueueConsumer> _byAge = [];
@@ -90,7 +92,7 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
 
     public bool IsActive(QueueConsumer consumer) => !hasSingleActive || consumer == _active;
 
-    /// <summary>Corrects a charge, because a message had another size than was expected, or could not be sent.</summary>
+    /// <summary>Adjusts a consumer's used credit after a message had an unexpected size or could not be sent.</summary>
     public void Correct(QueueConsumer consumer, int count, long bytes)
     {
         consumer.Sent = (consumer.Sent.Count + count, consumer.Sent.Bytes + bytes);
@@ -98,7 +100,9 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
             Line(consumer);
     }
 
-    /// <summary>Charges a message to the consumer whose turn it is; null if none has credit.</summary>
+    /// <summary>
+    /// Selects the next consumer in the rotation, and charges the message to its credit. Returns null if no consumer has credit.
+    /// </summary>
     public QueueConsumer? Next(int messageBytes)
     {
         while (_line.First is { Value: var consumer } turn)

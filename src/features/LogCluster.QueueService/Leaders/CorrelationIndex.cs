@@ -36,14 +36,16 @@ internal sealed class CorrelationIndex(DeliveryWindow window)
             Prune();
     }
 
-    /// <summary>Frees the entries of finished messages once they are the large majority, because no further message may arrive.</summary>
+    /// <summary>
+    /// Prunes finished messages once they dominate the index, so that memory is freed even if no further message arrives.
+    /// </summary>
     public void TrimExcess()
     {
         if (_offsets.Count > PrunedCountMin && _offsets.Count > 4 * (window.ReadyCount + window.OpenCount))
             Prune();
     }
 
-    /// <summary>Returns the first offset from this one on that may have the id.</summary>
+    /// <summary>Returns the first offset at or after <c>offset</c> whose message may have the correlation id.</summary>
     public long NextFrom(long offset, string correlationId)
     {
         var start = _offsets.BinarySearch(offset) is var found && found >= 0 ? found : ~found;

@@ -9,8 +9,8 @@ using LogCluster.Rules.Selectors;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Serves the consumers that cannot take the head of the queue: browsers, consumers with selectors and, once a message has a group, all
-/// consumers. A queue creates it on first use, and calls it under the window's lock (decision 0038).
+/// Serves consumers that need a cursor: browsers, consumers with selectors, and all consumers of a queue with message groups (decision
+/// 0038). Created on first use, and called under the window's lock.
 /// <para>
 /// Invariant: the owner of a group has seen all ready messages of that group below its position. So when a group loses its owner, all
 /// cursors start again.
@@ -18,10 +18,12 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class CursorConsumers
 {
-    /// <summary>The unused cursors that are retained, because a polling client reopens the same selector for each message.</summary>
+    /// <summary>
+    /// The maximum number of unused cursors to cache, because a polling client reopens the same selector for each message.
+    /// </summary>
     private const int IdleSearchesMax = 16;
 
-    /// <summary>The longest selector whose unused cursor is retained, since no link is charged for its memory.</summary>
+    /// <summary>The maximum selector length for caching an unused cursor, whose memory is not charged to any link.</summary>
     private const int IdleSelectorLengthMax = 500;
 
     private readonly DeliveryWindow _window;
@@ -59,7 +61,7 @@ internal sealed class CursorConsumers
         return _consumers.FindAll(consumer => consumer.Search!.IsTooCostly);
     }
 
-    /// <summary>Gives the consumers of a channel their cursors, at the start of its epoch.</summary>
+    /// <summary>Assigns cursors to a channel's consumers when the channel starts a new epoch.</summary>
     /// <param name="claimed">The groups that a former leader has assigned to the channel.</param>
     public void Attach(AttachedChannel channel, List<QueueUpdate.OwnedGroup> claimed)
     {
@@ -113,11 +115,13 @@ internal sealed class CursorConsumers
 
     public void Close() => _memory.Set(0);
 
-    /// <summary>Returns whether a consumer has credit for a message that may still be found.</summary>
+    /// <summary>Returns whether a consumer has credit, and its cursor may still find a match.</summary>
     public bool MayDeliverTo(QueueConsumer consumer) =>
         IsServed(consumer) && consumer.Sent.Count < consumer.Limit.Count && !IsExhausted(consumer.Search!);
 
-    /// <summary>Assigns matches to consumers, round-robin, until one read is full. The result has ascending offsets.</summary>
+    /// <summary>
+    /// Assigns matching messages to consumers round-robin, up to the count and byte limits. Fills <c>chosen</c> in ascending offset order.
+    /// </summary>
     public void Choose(List<PendingDelivery> chosen, int countMax, int bytesMax)
     {
         if (_window.Cursors.FirstRequeued is not null)

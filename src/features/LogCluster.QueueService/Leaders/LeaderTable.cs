@@ -46,7 +46,7 @@ internal sealed class LeaderTable(
         }
     }
 
-    /// <summary>Registers the handler of each link message for queue leaders. It runs on the addressed leader's loop.</summary>
+    /// <summary>Registers the handlers for inter-node messages to queue leaders. Each handler runs on the target leader's loop.</summary>
     public void RegisterHandlers()
     {
         Handle<QueueUpdate>(update => (update.Queue, update.Partition), (leader, message) => leader.UpdateAsync(message));
@@ -91,7 +91,7 @@ internal sealed class LeaderTable(
             links.Refuse(message);
     }
 
-    /// <summary>Starts the leaders that are missing, because a queue expires and is trimmed without any client.</summary>
+    /// <summary>Starts all missing queue leaders, so that expiry and trimming run even for queues without clients.</summary>
     public void StartAll()
     {
         foreach (var queue in topology.Queues)
@@ -192,7 +192,8 @@ internal sealed class LeaderTable(
     }
 
     /// <summary>
-    /// Sends the delivery marks to the next leader, retrying while it takes over. Without them it only flags a few extra redeliveries.
+    /// Sends the delivery marks to the next leader, retrying during the takeover. If this fails, a few extra messages are flagged as
+    /// redelivered.
     /// </summary>
     private async Task HandOverAsync(AmqpQueue queue, int partition, MarksHandover marks)
     {

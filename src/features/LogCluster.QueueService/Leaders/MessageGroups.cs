@@ -22,7 +22,9 @@ internal sealed class MessageGroups
     /// <summary>Returns whether a channel may get a message of this group.</summary>
     public bool IsOpenTo(Uuid channel, uint hash) => !_byHash.TryGetValue(hash, out var group) || group.Owner == channel;
 
-    /// <summary>Records a delivery. If two channels claim a group, the one with the later message owns it.</summary>
+    /// <summary>
+    /// Assigns a message group to the channel that received a delivery. If two channels claim a group, the later message wins.
+    /// </summary>
     public void Assign(uint hash, Uuid channel, long offset)
     {
         if (!_byHash.TryGetValue(hash, out var group) || group.LastOffset < offset)

@@ -10,10 +10,10 @@ namespace LogCluster.QueueService.Leaders;
 /// <param name="Consumer">Null for basic.get.</param>
 internal readonly record struct PendingDelivery(OpenRecord Record, AttachedChannel Channel, QueueConsumer? Consumer, bool IsRedelivered)
 {
-    /// <summary>Where a browser resumes after this copy; null if the channel holds the record.</summary>
+    /// <summary>The position at which a browser resumes after this message; null for a normal delivery, which the channel holds.</summary>
     public List<long>? Bookmark { get; init; }
 
-    /// <summary>The earlier deliveries, if the queue counts them.</summary>
+    /// <summary>The number of previous deliveries to report, if the queue counts deliveries.</summary>
     private int ShownCount { get; init; }
 
     private int FailureCount { get; init; }
@@ -29,7 +29,7 @@ internal readonly record struct PendingDelivery(OpenRecord Record, AttachedChann
             Annotations = window.Annotations[record.Offset],
         };
 
-    /// <summary>Builds the entry of a report, which takes over the message's lease.</summary>
+    /// <summary>Builds this delivery's entry in a <c>QueueReport</c>. The entry takes ownership of the message's memory lease.</summary>
     public QueueReport.DeliveredMessage Complete(AmqpMessage message, BodyPool pool)
     {
         var entry = new QueueReport.DeliveredMessage
@@ -46,7 +46,9 @@ internal readonly record struct PendingDelivery(OpenRecord Record, AttachedChann
         return entry;
     }
 
-    /// <summary>Adds the delivery count and consumer annotations. The result replaces the message and its lease.</summary>
+    /// <summary>
+    /// Returns the message with its delivery count and consumer annotations added. The result replaces the original message and its lease.
+    /// </summary>
     private AmqpMessage Annotated(AmqpMessage message, BodyPool pool)
     {
         if (ShownCount <= 0 && Annotations.IsEmpty)

@@ -1,12 +1,14 @@
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Tracks since when each free slot of a consumer's prefetch has been free. RabbitMQ fills such a slot at once. Here the message stays in
-/// its queue while the consumer is busy, and must not expire there. Times are on the wall clock. Not thread-safe.
+/// Tracks the wall-clock time when each of a consumer's prefetch slots became free. RabbitMQ fills a free slot immediately. LogCluster
+/// leaves the message queued while the consumer is busy, and uses these times to prevent its expiry. Not thread-safe.
 /// </summary>
 internal sealed class PrefetchSlots
 {
-    /// <summary>The maximum number of tracked runs. Further slots join the newest run, which then counts as younger than it is.</summary>
+    /// <summary>
+    /// The maximum number of slot groups with distinct times. Additional slots join the newest group, and update its time.
+    /// </summary>
     private const int RunsMax = 16;
 
     private readonly List<(long Count, long SinceMs)> _runs = [];
@@ -16,7 +18,7 @@ internal sealed class PrefetchSlots
     /// <summary>When the oldest slot became free; <see cref="long.MaxValue"/> without one.</summary>
     public long SinceMs => _runs.Count > 0 ? _runs[0].SinceMs : long.MaxValue;
 
-    /// <summary>Sets the number of free slots. Additional slots are free from now on.</summary>
+    /// <summary>Sets the number of free slots. Newly added slots are marked as free since <c>wallClockMs</c>.</summary>
     public void Resize(long count, long wallClockMs)
     {
         var added = count - _count;
@@ -47,7 +49,7 @@ internal sealed class PrefetchSlots
     /// <summary>Fills a slot that <see cref="Reserve"/> has returned.</summary>
     public void UseReserved(long sinceMs) => _lastUsedSinceMs = sinceMs;
 
-    /// <summary>Frees the slots of the last deliveries, which have not reached the client.</summary>
+    /// <summary>Frees the slots of the last <c>count</c> deliveries because they never reached the client.</summary>
     public void Restore(int count)
     {
         if (count == 0 || _lastUsedSinceMs == long.MaxValue)

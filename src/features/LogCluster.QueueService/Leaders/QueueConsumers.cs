@@ -46,7 +46,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
     private readonly List<QueueConsumer> _withReserved = [];
 
-    /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
+    /// <summary>The deliveries assigned by the window whose message content has not been read yet.</summary>
     private readonly List<PendingDelivery> _unread = [];
 
     /// <summary>The cursor-based consumers; null until the queue has a selector, a browser or a message group.</summary>
@@ -64,7 +64,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     public bool HasCursors => _cursors is not null;
 
-    /// <summary>The monotonic time at which <see cref="Scan"/> has work, which may be in the past.</summary>
+    /// <summary>The monotonic time when <see cref="Scan"/> is next due, which may be in the past.</summary>
     public long ScanDueMs => _cursors is null ? long.MaxValue : store.Drive(_ => _cursors.NextDueMs());
 
     /// <summary>Whether the last dispatch had credit for a message whose delivery mark was not stored yet.</summary>
@@ -72,7 +72,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
 
-    /// <summary>The channels whose settlements are not being stored yet.</summary>
+    /// <summary>The channels with settlements that no state write includes yet.</summary>
     public HashSet<AttachedChannel> Unstored { get; } = [];
 
     /// <summary>A predicate that tests whether a node hosts one of the channels.</summary>
@@ -140,7 +140,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
     }
 
-    /// <summary>Delivers some messages. Returns false if another call would do nothing.</summary>
+    /// <summary>Delivers the next batch of messages to consumers. Returns false if no work remains.</summary>
     public bool Dispatch()
     {
         var hasMore = store.Drive(Choose);
@@ -156,7 +156,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             : 0;
 
     /// <summary>
-    /// Reserves the first expired messages for consumers that had room in time, and expires the others. Returns true if there were any.
+    /// Reserves expired head messages for consumers that had prefetch capacity in time, and expires the rest. Returns true if any existed.
     /// </summary>
     public bool ExpireUnreserved(DeliveryWindow window)
     {
@@ -183,7 +183,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return window.AdvanceHead() != head;
     }
 
-    /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
+    /// <summary>Tries to respond to basic.get. The outcome indicates whether and when the caller must retry.</summary>
     public GetOutcome TryGet(QueueUpdate request)
     {
         var outcome = TryAnswer(request);
@@ -242,7 +242,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
     }
 
-    /// <summary>Drops the channels that have not come back after a break.</summary>
+    /// <summary>Removes the channels that did not reconnect within the grace period after a link failure.</summary>
     public void EndGracePeriods()
     {
         if (_graceEndsMs.Count == 0)
@@ -283,7 +283,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _reports.Clear();
     }
 
-    /// <summary>Sends the reports if the last one is full.</summary>
+    /// <summary>Sends the pending delivery reports early if the newest report has reached its size limit.</summary>
     public void SendLargeReports(NodeLinks links)
     {
         if (_reports is [.., var (channel, report)] && channel.Open.Report != report)
@@ -298,7 +298,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _roomSinceMs = Math.Min(_roomSinceMs, consumer.Room.SinceMs);
     }
 
-    /// <summary>Moves expired messages from the head of the queue to the consumers that had room for them in time.</summary>
+    /// <summary>Reserves expired head messages for consumers that had prefetch capacity before the messages expired.</summary>
     private void ReserveExpired(DeliveryWindow window)
     {
         for (var i = 0; i < DeliveriesPerTurn; i++)
@@ -512,7 +512,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return GetOutcome.Answered;
     }
 
-    /// <summary>Checks that no message is left for which a consumer of the channel has credit.</summary>
+    /// <summary>Checks whether a drain is complete: no remaining message can be delivered within the channel's credit.</summary>
     private GetOutcome CheckDrained(DeliveryWindow window, AttachedChannel channel)
     {
         if (channel.Consumers.Values.FirstOrDefault() is { Search: not null } searching)

@@ -12,8 +12,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// The loop of one partition of a queue, on the node that leads it or has it in memory. It sleeps until something happens. The leader of
-/// partition 0 also deletes a queue that is auto-delete or has expired. Any thread may post.
+/// Runs the event loop of one queue partition, on the node that leads or hosts it. The loop sleeps while idle. The leader of partition 0
+/// also deletes a queue that is auto-delete or has expired. Any thread may post.
 /// <code>
 /// 1. commands   updates of channels, requests, and the results of writes
 /// 2. dispatch   cursors scan one step, and consumers get all that they have credit for
@@ -30,7 +30,7 @@ internal sealed class QueueLeader
     /// <summary>How long acknowledgements are batched into one write. Their channels retain them until then.</summary>
     private const int StoreDelayMs = 50;
 
-    /// <summary>The open messages per extra millisecond of write delay. In a priority queue, each write lists all open messages.</summary>
+    /// <summary>The number of open messages that adds 1 ms to the write delay. Priority queues list them all in each write.</summary>
     private const int ListedPerMs = 100;
 
     /// <summary>How long an auto-delete queue survives the loss of its last consumer's node, so that the consumer can reconnect.</summary>
@@ -57,7 +57,7 @@ internal sealed class QueueLeader
     private readonly Alarm _alarm;
     private readonly Mailbox<Command> _inbox = new();
 
-    /// <summary>The requests for basic.get, counts and room that have no response yet.</summary>
+    /// <summary>The basic.get, count and capacity requests that are waiting for a response.</summary>
     private readonly List<Incoming> _pendingRequests = [];
     private RetryAllowance? _allowance;
     private volatile bool _isStopped;
@@ -113,7 +113,7 @@ internal sealed class QueueLeader
         Wake();
     }
 
-    /// <summary>Runs until it is stopped or its store closes. Returns false if the store could not be opened.</summary>
+    /// <summary>Runs the leader's loop until it is stopped or the store closes. Returns false if the store fails to open.</summary>
     public async Task<bool> RunAsync()
     {
         try
@@ -190,7 +190,7 @@ internal sealed class QueueLeader
             await HandleAsync(command);
     }
 
-    /// <summary>Gathers commands until each channel that the live nodes name has sent its state, or the time is over.</summary>
+    /// <summary>Collects commands until every channel on the live nodes has sent its state, or the takeover times out.</summary>
     private async Task<List<Command>> WaitForChannelsAsync()
     {
         var endMs = _node.MonotonicMs + TakeoverMs;
@@ -454,7 +454,7 @@ internal sealed class QueueLeader
         }
     }
 
-    /// <summary>Returns null while the length of the queue is unknown.</summary>
+    /// <summary>Returns the queue's remaining capacity, or null while its length is unknown.</summary>
     private QueueRoom? MeasureRoom(QueueRoom request)
     {
         var (room, unackedCount) = _store.Drive(window =>
@@ -529,7 +529,7 @@ internal sealed class QueueLeader
             : dueMs;
     }
 
-    /// <summary>Notices that the last consumer has left, and deletes the queue when that is due. Reports wait for the deletion.</summary>
+    /// <summary>Detects that the last consumer has left, and deletes the queue when due. Channel reports wait for the deletion.</summary>
     private async ValueTask FollowConsumersAsync(int graceMs)
     {
         if (_hadConsumers && _consumers.ConsumerCount == 0)
@@ -580,7 +580,7 @@ internal sealed class QueueLeader
         void Confirm() => write.Serials.ForEach(one => _consumers.OnStored(one.Channel, one.Serial));
     }
 
-    /// <summary>A request of another thread to the loop.</summary>
+    /// <summary>A command that another thread posts to the leader's loop.</summary>
     private record Command
     {
         /// <summary>A command that only wakes the loop.</summary>

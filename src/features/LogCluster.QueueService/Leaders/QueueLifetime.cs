@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardServices services, Action wake)
 {
-    /// <summary>How long the result of a search for delayed messages may justify a deletion.</summary>
+    /// <summary>How long a search result for delayed messages remains valid for deciding to delete the queue.</summary>
     private const int SearchValidMs = 1_000;
 
     /// <summary>How often a queue that the broker has created checks whether it is still needed.</summary>
@@ -24,10 +24,10 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
     private long _autoDeleteAtMs = long.MaxValue;
     private long _retryAtMs = long.MinValue;
 
-    /// <summary>The search for delayed messages, which starts when the queue expires. A use of the queue discards it.</summary>
+    /// <summary>The search for delayed messages, started when the queue expires and discarded if the queue is used again.</summary>
     private Search? _search;
 
-    /// <summary>The monotonic time from which <see cref="PlanRemoval"/> has work.</summary>
+    /// <summary>The monotonic time when <see cref="PlanRemoval"/> should next be called.</summary>
     public long DueMs => Math.Max(_retryAtMs, Math.Min(_autoDeleteAtMs, ExpiresAtMs));
 
     private long ExpiresAtMs => _search is { Result: null } ? long.MaxValue : _usedMs + _expiresMs ?? long.MaxValue;
@@ -62,7 +62,9 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
 
     public void RetryAfter(int pauseMs) => _retryAtMs = Node.MonotonicMs + pauseMs;
 
-    /// <summary>Returns the request that deletes the queue, or null if the queue must stay for now. Call it when it is due.</summary>
+    /// <summary>
+    /// Returns the request that deletes the queue, or null if the queue must stay for now. Call once <c>DueMs</c> has passed.
+    /// </summary>
     public TopologyRemoval? PlanRemoval()
     {
         var removal = new TopologyRemoval { Id = queue.Id, IsFromLeader = true };
@@ -93,7 +95,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
         return false;
     }
 
-    /// <summary>Returns false if no delay queue can have messages for the queue.</summary>
+    /// <summary>Starts a search for the queue's delayed messages. Returns false if no delay queue can contain any.</summary>
     private bool TryStartSearch()
     {
         var (target, delayQueues) = queue.Record.Copy is null

@@ -4,7 +4,8 @@ using LogCluster.QueueService.Stores;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Counts the events of one leader. Only that leader adds, and any thread samples and reads, so an idle leader does not wake for it.
+/// Counts a queue leader's events for statistics. Only the leader updates the counts. Any thread may sample or read them, without waking an
+/// idle leader.
 /// </summary>
 internal sealed class QueueMeter
 {

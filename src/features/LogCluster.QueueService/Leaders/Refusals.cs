@@ -4,7 +4,7 @@ using LogCluster.QueueService.Links;
 
 namespace LogCluster.QueueService.Leaders;
 
-/// <summary>Responds for a queue leader that is missing or has stopped.</summary>
+/// <summary>Rejects requests addressed to a queue leader that is missing or has stopped.</summary>
 internal static class Refusals
 {
     /// <summary>Rejects a request that no leader serves, so that its sender retries.</summary>

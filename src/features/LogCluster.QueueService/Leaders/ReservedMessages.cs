@@ -12,7 +12,7 @@ internal sealed class ReservedMessages : ConsumerHolder
 
     public int Count => Unacknowledged.Count;
 
-    /// <summary>Takes the next available record, for a prefetch slot that has been free since this wall-clock time.</summary>
+    /// <summary>Reserves the next available record for a prefetch slot that has been free since <c>roomSinceMs</c> (wall clock).</summary>
     public void Add(DeliveryWindow window, OpenRecord record, long roomSinceMs)
     {
         RemoveStale();
@@ -27,7 +27,7 @@ internal sealed class ReservedMessages : ConsumerHolder
         return Count > 0 ? (window.Find(_slots.Min.Offset)!, _slots.Min.RoomSinceMs) : null;
     }
 
-    /// <summary>Returns to the queue the messages that have waited too long, and the newest messages beyond this count.</summary>
+    /// <summary>Requeues the messages whose reservations have expired, and the newest messages in excess of <c>countMax</c>.</summary>
     public void Trim(DeliveryWindow window, long countMax)
     {
         while (First(window) is { } first && window.IsExpired(first.Record, first.RoomSinceMs))

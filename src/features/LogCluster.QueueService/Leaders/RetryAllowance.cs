@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Lets the consumers of a full queue publish to the sources whose messages wait for it, such as a retry queue, before they acknowledge.
+/// Lets a full queue's consumers publish to the source queues that it blocks, such as a retry queue, before they acknowledge.
 /// <para>
 /// Each such publish adds one to a debt, and each acknowledgement repays one. Publishes are allowed while there are unacknowledged
 /// deliveries, and the debt is below their number plus <see cref="Slack"/>. The broker need not know which connection publishes for
@@ -14,10 +14,14 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class RetryAllowance
 {
-    /// <summary>The publishes that need no matching delivery, because other clients may publish to the same sources.</summary>
+    /// <summary>
+    /// The number of publishes allowed without a matching delivery, because other clients may publish to the same source queues.
+    /// </summary>
     public const int Slack = 1_000;
 
-    /// <summary>How long room stays reserved after the last request of a waiting source, which polls more often.</summary>
+    /// <summary>
+    /// How long capacity stays reserved after a blocked source's last request. Sources poll more often than this interval.
+    /// </summary>
     private const int ReservationMs = 1_000;
 
     /// <summary>The time without waiting messages after which the debt is cancelled.</summary>
@@ -28,7 +32,7 @@ internal sealed class RetryAllowance
     private long _ackCount;
     private long _awaitedAtMs = long.MinValue;
 
-    /// <summary>Applies a request for room, and adds the allowance to its response.</summary>
+    /// <summary>Updates the allowance from a capacity request, and adds the remaining allowance to the response.</summary>
     /// <param name="ackCount">The total number of acknowledgements that this leader has received.</param>
     public void Update(QueueRoom request, QueueRoom response, int unackedCount, long ackCount, long monotonicMs)
     {

@@ -19,7 +19,7 @@ internal sealed class StagedMessages(IQueueStore store, MemoryBudget budget)
     /// <summary>Whether committed messages are waiting for room in the queue.</summary>
     public bool IsBlocked => _committed.Count > 0;
 
-    /// <summary>Retains the messages of a request, unless it is a retry. A retriable error applies backpressure.</summary>
+    /// <summary>Buffers a transaction's messages, ignoring duplicate requests. Returns a retriable error to apply backpressure.</summary>
     public ErrorCode Stage(StageMessages call)
     {
         var staged = _undecided.GetValueOrDefault(call.Producer) ?? [];

@@ -116,7 +116,8 @@ internal sealed class TransactionParticipant(
     }
 
     /// <summary>
-    /// Makes the coordinator complete a transaction. Work that is still prepared afterwards has arrived after its outcome, and is aborted.
+    /// Asks the coordinator to resolve a transaction. Then aborts any work that is still prepared, because such work arrived after the
+    /// outcome.
     /// </summary>
     private async Task AbortAsync((long Id, short Epoch) producer, string transactionalId)
     {

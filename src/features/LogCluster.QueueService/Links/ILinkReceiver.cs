@@ -8,7 +8,7 @@ internal interface ILinkReceiver
 {
     void OnMessage(Incoming message);
 
-    /// <summary>Signals that messages to or from this node may have been lost.</summary>
-    /// <param name="isGone">The controller has fenced it, or it has restarted.</param>
+    /// <summary>Signals that messages to or from a peer may have been lost.</summary>
+    /// <param name="isGone">Whether the peer was fenced or has restarted.</param>
     void OnBreak(NodeId peer, bool isGone);
 }

@@ -47,7 +47,9 @@ internal static class MessageKinds
 
     public static sbyte KindOf(IMessage message) => (sbyte)Array.FindIndex(All, known => known.Type == message.GetType());
 
-    /// <summary>Decodes a copy of the bytes. Returns null if they are malformed, or of a later version's kind.</summary>
+    /// <summary>
+    /// Decodes a message from a copy of the bytes. Returns null if they are malformed, or the message kind is from a newer release.
+    /// </summary>
     public static IMessage? Decode(sbyte kind, ReadOnlySpan<byte> bytes) => DecodeInPlace(kind, bytes.ToArray());
 
     /// <summary>Decodes a message whose byte fields are slices of the input.</summary>

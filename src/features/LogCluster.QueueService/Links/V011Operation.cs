@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Links;
 
-/// <summary>A link message that is encoded in one of the <see cref="V011WireFormat"/>, instead of a schema of its own.</summary>
+/// <summary>An inter-node message that uses a shared <see cref="V011WireFormat"/> layout instead of its own schema.</summary>
 internal abstract record V011Operation : IMessage
 {
     public void Write(WireWriter writer, short version) => V011WireFormat.Pack(this).Write(writer, version);
@@ -21,13 +21,13 @@ internal sealed record InitializeProducer(string TransactionalId) : CoordinatorO
 internal sealed record BeginTransaction(string TransactionalId, (long Id, short Epoch) Producer, List<TopicPartition> Partitions)
     : CoordinatorOperation(TransactionalId);
 
-/// <summary>Stores the decision to commit.</summary>
+/// <summary>Asks the coordinator to store the decision to commit a transaction.</summary>
 internal sealed record CommitTransaction(string TransactionalId, (long Id, short Epoch) Producer) : CoordinatorOperation(TransactionalId);
 
 /// <summary>A request to the leader of one partition of a queue.</summary>
 internal abstract record LeaderOperation(Uuid Queue, int Partition) : V011Operation;
 
-/// <summary>Requests the <see cref="QueueCounts"/>.</summary>
+/// <summary>Requests a queue partition's message and consumer counts, as <see cref="QueueCounts"/>.</summary>
 internal sealed record CountMessages(Uuid Queue, int Partition) : LeaderOperation(Queue, Partition);
 
 /// <summary>Discards the ready messages. The <see cref="QueueCounts"/> in the response precede the purge.</summary>
@@ -82,7 +82,7 @@ internal sealed record AbortPrepared(Uuid Queue, int Partition, (long Id, short 
 /// <summary>A request to the coordinator of a queue's share group. The response is a <see cref="ChangeResult"/>.</summary>
 internal abstract record GroupOperation(string GroupId) : V011Operation;
 
-/// <summary>Fails if the group has state for an existing topic.</summary>
+/// <summary>Checks that a share group is unused. The request fails if the group has state for an existing topic.</summary>
 internal sealed record CheckGroupUnused(string GroupId) : GroupOperation(GroupId);
 
 /// <summary>Initializes the share state of each partition that has none.</summary>
@@ -94,7 +94,7 @@ internal sealed record DeleteQueueGroup(string GroupId) : GroupOperation(GroupId
 /// <summary>A request to every live broker. The response is a <see cref="SurveyResult"/>.</summary>
 internal abstract record SurveyOperation : V011Operation;
 
-/// <summary>Requests the statistics of these queues, which does not count as using them.</summary>
+/// <summary>Requests statistics for the given queues, without resetting their idle expiry.</summary>
 internal sealed record DescribeLeaders(List<Uuid> Queues) : SurveyOperation;
 
 /// <summary>Lists the client connections.</summary>

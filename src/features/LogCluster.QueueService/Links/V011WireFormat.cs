@@ -56,7 +56,9 @@ internal static class V011WireFormat
             _ => throw new ArgumentOutOfRangeException(nameof(operation)),
         };
 
-    /// <summary>Returns the operation in a shared layout. Any other message, or an unknown step, is returned unchanged.</summary>
+    /// <summary>
+    /// Extracts the operation from a message in a shared layout. Other messages and unknown operations are returned unchanged.
+    /// </summary>
     public static IMessage? Unpack(IMessage? message) =>
         message switch
         {

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Messages;
 /// </summary>
 internal static class ConsumerAnnotations
 {
-    /// <summary>The limit for one message.</summary>
+    /// <summary>The maximum size in bytes of one message's consumer annotations.</summary>
     public const int BytesMax = 32 << 10;
 
     /// <summary>Encodes a map without the keys through which a consumer could redirect a message or forge its history.</summary>

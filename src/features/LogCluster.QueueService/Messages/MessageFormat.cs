@@ -37,7 +37,7 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
         return null;
     }
 
-    /// <summary>Returns the facts of a message that entered its queue at this wall-clock time, except for its sizes.</summary>
+    /// <summary>Extracts a message's TTL, priority and group, given the wall-clock time when it was enqueued. Sizes are not set.</summary>
     public MessageFacts FactsOf(MessageProperties properties, long timestampMs) =>
         new(timestampMs)
         {

@@ -3,18 +3,20 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.QueueService.Protocols;
 
 /// <summary>
-/// Limits how long a partly received message may hold its memory: it may fall only so far behind a minimum rate. The receive loop updates
-/// it, and any thread may read it.
+/// Limits how long a partially received message may occupy memory, by enforcing a minimum transfer rate. The receive loop updates it, and
+/// any thread may read it.
 /// </summary>
 /// <param name="budget">The budget that the message is charged to.</param>
 public sealed class ArrivalDeadline(MemoryBudget budget)
 {
     private const int LagMsMax = 60_000;
 
-    /// <summary>The limit while other publishers wait for the memory.</summary>
+    /// <summary>How far a transfer may lag behind the minimum rate while other publishers wait for memory.</summary>
     private const int LagMsMaxWhenShort = 5_000;
 
-    /// <summary>The minimum rate, about 256 kbit/s. A frame of the usual size then arrives within the shorter limit.</summary>
+    /// <summary>
+    /// The minimum transfer rate, about 256 kbit/s. At this rate, a typical frame arrives within <c>LagMsMaxWhenShort</c>.
+    /// </summary>
     private const int BytesPerMsMin = 32;
 
     private long _sinceMs = long.MaxValue;
@@ -27,7 +29,7 @@ public sealed class ArrivalDeadline(MemoryBudget budget)
             ? sinceMs + (budget.IsExhausted ? LagMsMaxWhenShort : LagMsMax)
             : long.MaxValue;
 
-    /// <summary>Starts the clock, or extends the deadline for received bytes. Progress earns no time in advance.</summary>
+    /// <summary>Starts the deadline, or extends it in proportion to the received bytes. Fast progress earns no credit for later.</summary>
     public void OnProgress(int bytes, long monotonicMs) =>
         Volatile.Write(ref _sinceMs, IsRunning ? Math.Min(monotonicMs, _sinceMs + (bytes / BytesPerMsMin)) : monotonicMs);
 

@@ -15,7 +15,7 @@ namespace LogCluster.QueueService.Protocols;
 
 /// <summary>
 /// Authenticates a client and admits it to a virtual host. The connection is closed unless a <see cref="QueueConnection"/> takes it over
-/// within the authentication timeout. One call at a time.
+/// within the authentication timeout. Calls must not overlap.
 /// </summary>
 public sealed class ClientLogin
 {
@@ -55,12 +55,15 @@ public sealed class ClientLogin
 
     internal string User => UserOf(Connection.Caller);
 
-    /// <summary>The result of <see cref="EnterAsync"/>.</summary>
+    /// <summary>The queue service frontend and virtual host to which <see cref="EnterAsync"/> admitted the client.</summary>
     internal (QueueFrontend Frontend, string VirtualHost) Entered { get; private set; }
 
     private bool HasCertificate => !Connection.NeedsLogin && Connection.Caller.Principal != Principal.Anonymous;
 
-    /// <summary>Throws <see cref="AmqpException"/> with the remedy unless the cluster has the level that a protocol requires.</summary>
+    /// <summary>
+    /// Verifies that the cluster's release level supports a protocol. Otherwise throws an <see cref="AmqpException"/> that explains the
+    /// remedy.
+    /// </summary>
     public void Require(ReleaseLevel level, string protocol)
     {
         if (_node.Image.FindObstacle(level) is { } obstacle)
@@ -76,7 +79,8 @@ public sealed class ClientLogin
     }
 
     /// <summary>
-    /// Verifies a SASL response, and logs a failure. A listener without users accepts only guest, so that no password seems to protect it.
+    /// Verifies a SASL response, and logs a failure. A listener without users accepts only guest, so that it does not falsely appear to be
+    /// password-protected.
     /// </summary>
     /// <returns>Any outcome except <see cref="LoginOutcome.NotRequired"/>.</returns>
     public async Task<LoginOutcome> AuthenticateAsync(string mechanism, ReadOnlyMemory<byte> response)
@@ -94,7 +98,9 @@ public sealed class ClientLogin
         return LoginOutcome.Refused;
     }
 
-    /// <summary>Authenticates the same user with a new token. Its <see cref="AmqpException"/> must close the connection.</summary>
+    /// <summary>
+    /// Reauthenticates the same user with a new token. If this throws <see cref="AmqpException"/>, the caller must close the connection.
+    /// </summary>
     public async Task RefreshAsync(ReadOnlyMemory<byte> secret)
     {
         if (_refresh is { IsCompleted: false })

@@ -12,10 +12,10 @@ using LogCluster.Rules.Selectors;
 
 namespace LogCluster.QueueService.Protocols;
 
-/// <summary>Consumes for one link, under credit instead of a prefetch limit. It survives the failover of a queue leader.</summary>
+/// <summary>Consumes messages for one link, using link credit instead of a prefetch limit. Survives queue leader failovers.</summary>
 public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 {
-    /// <summary>The estimated memory of an unsettled delivery, here and in the protocol.</summary>
+    /// <summary>The estimated bytes per unsettled delivery, including the protocol layer's state.</summary>
     private const int UnsettledBytes = 256;
 
     private readonly IConsumerOwner _owner;
@@ -25,7 +25,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     private int _selectorObjects;
     private (string Exchange, string Key)? _topic;
 
-    /// <summary>Whether the link closes to retain a dead letter. That must not use up the delivery limit of its messages.</summary>
+    /// <summary>
+    /// Whether the link is closing to preserve a dead letter. Such a close must not count towards its messages' delivery limits.
+    /// </summary>
     private bool _retainsDeadLetter;
 
     public LinkConsumer(QueueConnection connection, IConsumerOwner owner)
@@ -261,7 +263,7 @@ public sealed record ConsumerOptions(string Name, bool IsPreSettled, long? Prior
         );
 }
 
-/// <summary>The protocol's side of a <see cref="LinkConsumer"/>.</summary>
+/// <summary>The callbacks through which a <see cref="LinkConsumer"/> passes deliveries to the wire protocol.</summary>
 public interface IConsumerOwner : ILinkOwner
 {
     /// <summary>Whether the client knows that the link is open.</summary>
@@ -273,6 +275,9 @@ public interface IConsumerOwner : ILinkOwner
     /// <summary>Sends a message, which is borrowed until the call returns. If the link fails instead, the message is requeued.</summary>
     void Deliver(ulong tag, DeliveryHistory history, AmqpMessage message);
 
-    /// <summary>Reports that the queue was deleted or is in exclusive use after a failover, or that the selector is too costly.</summary>
+    /// <summary>
+    /// Notifies the link that its consumer was cancelled. Causes are queue deletion, an exclusive consumer after a failover, or an overly
+    /// expensive selector.
+    /// </summary>
     void OnCancelled();
 }

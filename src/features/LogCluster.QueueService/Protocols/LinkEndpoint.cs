@@ -38,7 +38,9 @@ public abstract class LinkEndpoint
     /// <summary>Fails the link if its user has lost a permission that it requires.</summary>
     public void Reauthorize() => Guard(Authorize);
 
-    /// <summary>Completes when the link's work is stored and its temporary queues are deleted. Call it exactly once.</summary>
+    /// <summary>
+    /// Closes the endpoint, and waits until its work is stored and its temporary queues are deleted. Call it exactly once.
+    /// </summary>
     /// <param name="isOrderly">Whether the client closed the link without an error, so that unsettled deliveries have not failed.</param>
     public async Task CloseAsync(bool isOrderly)
     {
@@ -55,7 +57,9 @@ public abstract class LinkEndpoint
     /// <inheritdoc cref="ILinkOwner.Touch"/>
     public void Touch() => _owner.Touch();
 
-    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> fails the link. Thread-safe.</summary>
+    /// <summary>
+    /// Runs an action on the connection's strand. If the action throws <see cref="AmqpException"/>, the link fails. Thread-safe.
+    /// </summary>
     public void Post(Action action) =>
         Session.Strand.Post(() =>
         {
@@ -74,7 +78,9 @@ public abstract class LinkEndpoint
 
     private protected abstract Task FinishAsync(bool isOrderly);
 
-    /// <summary>Returns the exchange and routing key of an address. A queue is a key of the default exchange.</summary>
+    /// <summary>
+    /// Returns the exchange and routing key of an address. A queue address maps to the default exchange, with the queue name as the key.
+    /// </summary>
     private protected (string Exchange, string Key) RouteOf(LinkAddress address) =>
         address.Kind switch
         {
@@ -99,7 +105,7 @@ public abstract class LinkEndpoint
     }
 }
 
-/// <summary>The protocol's side of a <see cref="LinkEndpoint"/>.</summary>
+/// <summary>The callbacks that a wire protocol provides to a <see cref="LinkEndpoint"/>.</summary>
 public interface ILinkOwner
 {
     /// <summary>Whether the link is closing, and so must get no more deliveries.</summary>
@@ -112,7 +118,7 @@ public interface ILinkOwner
     void Fail(AmqpException reason);
 }
 
-/// <summary>The node that a link or a message addresses. Names and keys have at most 255 bytes.</summary>
+/// <summary>The queue, exchange or topic that a link or message addresses. Names and keys have at most 255 bytes.</summary>
 /// <param name="Key">The routing key, for an exchange.</param>
 public readonly record struct LinkAddress(AddressKind Kind, string Name, string Key = "");
 

@@ -30,7 +30,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     public LinkPublisher(QueueConnection connection, IPublisherOwner owner)
         : base(connection, owner) => (_owner, _publisher) = (owner, new(this, Session) { Confirms = true });
 
-    /// <summary>The number of messages of the recent size that fit the link's part of the publish memory.</summary>
+    /// <summary>The credit window: how many messages of the recent size fit in this link's share of publish memory.</summary>
     public int Window => (int)Math.Clamp(Session.InboundLimiter.PendingBytesMax(_expectedBytes) / _expectedBytes, 1, WindowMax);
 
     /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
@@ -40,7 +40,10 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
 
     private bool HasRoom => _pendingBytes <= Session.InboundLimiter.PendingBytesMax(_expectedBytes) && !Session.Connection.Mute.IsOn;
 
-    /// <summary>Checks that the link's fixed target exists and may be written, and creates it if its kind allows.</summary>
+    /// <summary>
+    /// Opens the link to a fixed target, auto-creating the target if its address kind allows. Verifies that the target exists and is
+    /// writable.
+    /// </summary>
     public async Task OpenAsync(LinkAddress target)
     {
         _target = target;
@@ -80,7 +83,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     public bool HasVanished(LinkAddress address) => Declarations.IsGenerated(address.Name) && Session.Topology.HasLease && !Exists(address);
 
     /// <summary>Publishes a message, which is confirmed later. Returns false if it is unroutable.</summary>
-    /// <param name="body">Borrowed. If it is pooled, the bytes before it may be overwritten.</param>
+    /// <param name="body">The message body, borrowed during the call. In a pooled buffer, the preceding bytes may be overwritten.</param>
     /// <param name="transaction">The transaction that buffers the message instead, or null.</param>
     public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlyMemory<byte> body, ClientTransaction? transaction)
     {
@@ -167,7 +170,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
             await new QueueOperations(Session).AutoCreateAsync(address.Name);
     }
 
-    /// <summary>Creates the delay queue as the node, because all users of the virtual host share it.</summary>
+    /// <summary>Creates the delay queue with the node's own identity, because all users of the virtual host share that queue.</summary>
     private Task CreateDelayQueueAsync() =>
         DirectSession.UseAsync(
             Session.QueueFrontend,
@@ -185,9 +188,12 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     }
 }
 
-/// <summary>The protocol's side of a <see cref="LinkPublisher"/>.</summary>
+/// <summary>The callbacks through which a <see cref="LinkPublisher"/> reports confirms to the wire protocol.</summary>
 public interface IPublisherOwner : ILinkOwner
 {
-    /// <summary>Reports that the oldest unconfirmed messages are as durable as their queues, or were refused.</summary>
+    /// <summary>
+    /// Reports the outcome of the <c>count</c> oldest unconfirmed messages: stored with their queues' durability, or rejected with
+    /// <c>refusal</c>.
+    /// </summary>
     void OnConfirmed(int count, AmqpException? refusal);
 }

@@ -14,13 +14,17 @@ public interface IQueueProtocol
     /// <summary>Returns whether this protocol responds to a connection that begins with these eight bytes.</summary>
     bool Accepts(ReadOnlySpan<byte> header);
 
-    /// <summary>Returns whether a frame may precede authentication. It must match no other protocol's later frames.</summary>
+    /// <summary>
+    /// Returns whether a frame is allowed before authentication. Must return false for other protocols' post-authentication frames.
+    /// </summary>
     bool PrecedesLogin(ReadOnlySpan<byte> frame);
 
     IHandshake Begin(ClientLogin login);
 }
 
-/// <summary>The frames of a connection from its protocol header until it opens. Called by the receive loop.</summary>
+/// <summary>
+/// Handles a connection's handshake frames, from the protocol header until the connection opens. Called by the receive loop.
+/// </summary>
 public interface IHandshake
 {
     /// <summary>
@@ -57,7 +61,7 @@ internal sealed class ProtocolSelector(IQueueProtocol[] protocols, Func<Connecti
         private IHandshake? _handshake;
         private QueueConnection? _open;
 
-        /// <summary>Whether a frame was invalid. Later ones may be cut at the wrong places, so they are dropped.</summary>
+        /// <summary>Whether an invalid frame was received. Later frames are dropped, because their boundaries are unreliable.</summary>
         private bool _isBroken;
 
         public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)

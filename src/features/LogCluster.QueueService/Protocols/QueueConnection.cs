@@ -17,7 +17,9 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     /// <summary>How long the node waits for the client to close the socket after the last frame.</summary>
     private const int CloseTimeoutMs = 3_000;
 
-    /// <summary>The time without publish progress after which a connection counts as blocked. A failover is shorter.</summary>
+    /// <summary>
+    /// The time without publish progress after which a connection counts as blocked. This threshold exceeds the duration of a failover.
+    /// </summary>
     private const int BlockedAfterMs = 3_000;
     private const int CheckIntervalMs = 1_000;
 
@@ -32,7 +34,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     private bool _isDisconnected;
 
     /// <summary>Creates the connection and its session after a successful handshake.</summary>
-    /// <param name="login">A login that has entered its virtual host.</param>
+    /// <param name="login">A client login that has been admitted to its virtual host.</param>
     protected QueueConnection(ClientLogin login, ConnectionParameters parameters)
     {
         login.StopDeadline();
@@ -147,7 +149,9 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     /// <inheritdoc cref="SessionWaits.UntilClientMayAsync"/>
     public Task WaitForClientAsync(Func<bool> condition) => Session.Waits.UntilClientMayAsync(condition);
 
-    /// <summary>Runs work whose failure closes the connection, and then an action. Never throws.</summary>
+    /// <summary>
+    /// Runs work, closes the connection if the work fails, and then runs the optional <c>then</c> callback. Never throws.
+    /// </summary>
     public async Task GuardAsync(Func<Task> work, Action? then = null)
     {
         try
@@ -209,22 +213,24 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     protected abstract void WriteHeartbeat();
 
     /// <summary>Writes the frame that closes the connection.</summary>
-    /// <param name="reason">Null to confirm the client's own close.</param>
+    /// <param name="reason">The error to report, or null to confirm the client's own close.</param>
     protected abstract void WriteClose(AmqpException? reason);
 
     /// <summary>Notifies the client that its publishes are blocked, if the protocol can.</summary>
-    /// <param name="reason">Null when they resume.</param>
+    /// <param name="reason">The reason for blocking, or null when publishing resumes.</param>
     protected virtual void WriteBlocked(string? reason) { }
 
     /// <summary>Writes the results of this turn, and returns the monotonic time since which the slowest publish has waited.</summary>
     protected abstract long FlushChannels();
 
-    /// <summary>Closes all channels after they have processed what has arrived, so that a client may publish and close at once.</summary>
+    /// <summary>
+    /// Closes all channels after they process the frames already received, so that a client may close immediately after publishing.
+    /// </summary>
     protected abstract Task CloseChannelsAsync();
 
     protected abstract IEnumerable<SurveyResult.ChannelFacts> DescribeChannels();
 
-    /// <summary>Handles the client's close, which may confirm the node's.</summary>
+    /// <summary>Handles a close from the client, which either initiates closing or confirms the broker's close.</summary>
     protected void OnClientClosed()
     {
         if (HasFailed)
@@ -312,7 +318,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     }
 
     /// <summary>
-    /// Sends and checks heartbeats, twice per interval. It counts its own runs, so a pause of this node cannot time out the client.
+    /// Sends and checks heartbeats, twice per interval. Time is measured in calls, so a pause of this node cannot time out the client.
     /// </summary>
     private void Beat(long monotonicMs)
     {
@@ -375,7 +381,7 @@ public sealed record ConnectionParameters(string Protocol, int FrameBytesMax)
 
     private const int KeptPropertyBytesMax = 2_048;
 
-    /// <summary>How the client describes itself. Large tables are dropped.</summary>
+    /// <summary>The properties that the client sent in the handshake. Oversized tables are discarded.</summary>
     public FieldTable ClientProperties
     {
         get;

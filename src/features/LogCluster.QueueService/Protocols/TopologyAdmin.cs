@@ -54,7 +54,9 @@ public sealed class TopologyAdmin(QueueConnection connection)
     /// <inheritdoc cref="QueueOperations.PurgeAsync"/>
     public async Task<long> PurgeAsync(string name) => await (await QueuesAsync()).PurgeAsync(name);
 
-    /// <summary>Returns the bindings with the same ends and key, whatever their arguments. Requires the permissions to bind.</summary>
+    /// <summary>
+    /// Returns the bindings with the same source, destination and routing key, regardless of arguments. Requires the permissions to bind.
+    /// </summary>
     public async Task<List<BindingRequest>> FindBindingsAsync(BindingRequest like)
     {
         await Session.WaitForTurnAsync();
@@ -86,7 +88,7 @@ public sealed class TopologyAdmin(QueueConnection connection)
     }
 }
 
-/// <summary>A queue as its declaration found or created it.</summary>
+/// <summary>The result of declaring a queue, whether new or existing.</summary>
 /// <param name="Type">classic or quorum.</param>
 /// <param name="Leader">The name of the node that leads its first partition.</param>
 public sealed record QueueDescription(

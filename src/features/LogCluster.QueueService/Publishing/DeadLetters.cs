@@ -7,7 +7,7 @@ namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
 /// Writes and reads the history of a dead letter, as RabbitMQ 4 does. The header x-death has one entry for each queue and reason, the
-/// latest first. A history that a client publishes does not count.
+/// latest first. History supplied by a publisher is ignored.
 /// </summary>
 internal static class DeadLetters
 {
@@ -57,12 +57,14 @@ internal static class DeadLetters
     public static List<string?> QueuesOfCircle(AmqpMessage message) =>
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
-    /// <summary>Returns the topics under which a message in a subscription, or a dead letter of one, has reached a subscription.</summary>
+    /// <summary>
+    /// Returns the topics of a subscription message or its dead letter: the current routing key, and the topics in its history.
+    /// </summary>
     public static List<string> TopicsOf(AmqpMessage message) =>
         message.Exchange.Length > 0 ? [Encoding.UTF8.GetString(message.RoutingKey), .. FormerTopicsOf(message)] : FormerTopicsOf(message);
 
-    /// <summary>Returns the topics under which a dead letter had reached the subscriptions in its history.</summary>
-    /// <param name="source">A further subscription queue, which may have a generated name.</param>
+    /// <summary>Returns the topics through which a dead letter reached the subscriptions in its history.</summary>
+    /// <param name="source">An additional queue to treat as a subscription, such as a queue with a generated name.</param>
     public static List<string> FormerTopicsOf(AmqpMessage letter, string? source = null) =>
         [
             .. from entry in HistoryOf(letter)

@@ -7,15 +7,17 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Applies backpressure to the writer of a delayed exchange. An exchange fires nothing beyond the last record that it has read, so its
-/// backlog would make every message late. After each allowance of messages the writer waits until the backlog is small, and the late
-/// confirms slow the publishers down. One call at a time.
+/// Applies backpressure to the writer of a delayed exchange. An unread backlog would delay every message, because the exchange delivers
+/// only up to the time of its last read record. The writer therefore waits periodically for the backlog to shrink, which delays confirms
+/// and slows publishers. Calls must not overlap.
 /// </summary>
 internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
 {
     private const int PauseMs = 5;
 
-    /// <summary>The longest wait. A stuck exchange only slows its publishers, because their messages are safe in its log.</summary>
+    /// <summary>
+    /// The maximum backpressure wait. A stuck exchange slows publishers without blocking them, because their messages are safe in its log.
+    /// </summary>
     private const int WaitMsMax = 2_000;
 
     /// <summary>The bytes written between backlog checks. Disk headroom accounts only for messages that the exchange has read.</summary>

@@ -7,10 +7,10 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Decides, for one batch or commit, which messages a queue rejects because they could be forwarded to a full queue for which messages
-/// already wait. Such a message is accepted only within the retry allowance of each full queue. A target without a leader blocks nothing.
+/// Rejects messages that a source queue could later forward to a full queue that is already blocking messages. Such messages are accepted
+/// only within each full queue's retry allowance. Leaderless targets block nothing. One instance serves one batch or commit.
 /// </summary>
-/// <param name="reported">The response of the source's leader.</param>
+/// <param name="reported">The capacity report from the source queue's leader.</param>
 internal sealed class ForwardingBackpressure(
     AmqpQueue source,
     QueueRoom reported,
@@ -19,7 +19,7 @@ internal sealed class ForwardingBackpressure(
     AmqpContext node
 )
 {
-    /// <summary>The number of queues along a chain of dead-letter targets that one search visits.</summary>
+    /// <summary>The maximum number of queues that one search visits along a dead-letter chain.</summary>
     private const int ChainLengthMax = 64;
 
     private readonly bool _applies = topology.HasOperatorLimit(source.VirtualHost);
@@ -30,7 +30,10 @@ internal sealed class ForwardingBackpressure(
     /// <summary>Returns the full queues that the dead letters of the source can reach.</summary>
     public ValueTask<List<Uuid>> FindFullTargetsAsync() => SearchAsync(source.Id);
 
-    /// <summary>Returns the full queues that a message can reach. A delay queue serves unrelated queues, so it routes first.</summary>
+    /// <summary>
+    /// Returns the full queues that a message can reach. For a delay queue, which serves unrelated queues, routes the message to find its
+    /// targets.
+    /// </summary>
     public async ValueTask<List<Uuid>> FindFullTargetsAsync(AmqpMessage message)
     {
         if (!source.IsDelayQueue || (!source.HasEnvelopes && await FindFullTargetsAsync() is []))

@@ -23,7 +23,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     /// <summary>The user whose quota is charged for the forwarded copies.</summary>
     public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
 
-    /// <summary>The name of the queue's own dead-letter queue while that does not exist; otherwise null.</summary>
+    /// <summary>The name of the queue's automatic dead-letter queue if it has not been created yet; otherwise null.</summary>
     public string? MissingQueue =>
         options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
 
@@ -42,7 +42,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         return head.WithBody(message.Body.Span, node.Budgets.Bodies);
     }
 
-    /// <summary>Returns the queues that were chosen when a stored message was sent; null if it is routed now.</summary>
+    /// <summary>Returns the target queues recorded when a delayed message was published; null if the message must be routed now.</summary>
     public List<AmqpQueue>? FixedTargetsOf(AmqpMessage? stored) =>
         queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.Unwrap(waiting, queue, FindQueue).Targets : null;
 
@@ -64,7 +64,9 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }
 
-    /// <summary>Returns whether messages that die for this reason are forwarded. An own dead-letter queue is for poison messages.</summary>
+    /// <summary>
+    /// Returns whether messages dead-lettered for this reason are forwarded. An automatic dead-letter queue receives only poison messages.
+    /// </summary>
     public bool Forwards(DeathReason reason) =>
         options.OwnDeadLetterQueue is null || reason is DeathReason.Rejected or DeathReason.DeliveryLimit;
 
@@ -119,7 +121,9 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";
     }
 
-    /// <summary>Checks that the user whose policy diverts a message from a subscription may read its topic.</summary>
+    /// <summary>
+    /// Returns a denial if the owner of a policy that diverts a subscription's message may not read the message's topic; otherwise null.
+    /// </summary>
     private string? FindTopicDenial(AmqpMessage letter)
     {
         if (!queue.StoresTopic || options.OwnDeadLetterQueue is not null || SenderOf(options.PolicyOwner) is not { } owner)

@@ -64,8 +64,8 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
     }
 
     /// <summary>
-    /// Waits while the publish budget is overdrawn by more than its size, because each full queue copies a message outside that limit. The
-    /// wait times out, since those copies may depend on this queue.
+    /// Waits while publish memory exceeds twice its budget, which can happen because each full queue copies rejected messages. The wait
+    /// times out, because releasing those copies may depend on this queue.
     /// </summary>
     private async ValueTask WaitForMemoryAsync()
     {

@@ -11,8 +11,8 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Maps messages to records and back. The body is the value, the routing key is the key, and headers with text or bytes are headers. One
-/// more header has the head of the message, so an AMQP consumer gets exactly what was published.
+/// Converts between AMQP messages and Kafka records. The body maps to the value, the routing key to the key, and text or binary headers to
+/// record headers. An extra header stores the message head, so that AMQP consumers receive exactly what was published.
 /// </summary>
 internal static class MessageRecords
 {
@@ -35,7 +35,7 @@ internal static class MessageRecords
             batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
     }
 
-    /// <summary>Appends a message, and copies its body at once.</summary>
+    /// <summary>Appends a message to a batch as a record, copying the body immediately.</summary>
     public static void AppendCopy(
         RecordBatchBuilder batch,
         AmqpMessage message,
@@ -59,8 +59,8 @@ internal static class MessageRecords
     /// <summary>
     /// Converts a record to a message. The record of a Kafka producer becomes a persistent message from the default exchange.
     /// </summary>
-    /// <param name="queue">The routing key of a record whose key cannot be one.</param>
-    /// <param name="body">The value of the record, or nothing to get only the head.</param>
+    /// <param name="queue">The fallback routing key, used if the record's key is not a valid routing key.</param>
+    /// <param name="body">The record's value, or empty to convert only the message head.</param>
     public static AmqpMessage ToMessage(in RecordView record, string queue, ReadOnlySpan<byte> body)
     {
         if (MessageFormat.FindPublished(record, body) is { } published)

@@ -5,11 +5,11 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Tracks a message that is being written to its queues. It holds its memory in a budget until each of them has accepted or rejected it.
+/// Tracks a message while it is written to its target queues. Its memory stays charged until every queue has accepted or rejected it.
 /// Thread-safe.
 /// </summary>
-/// <param name="memory">The budget that has granted its bytes.</param>
-/// <param name="onDone">Called once, on any thread.</param>
+/// <param name="memory">The budget and the number of bytes charged for the message.</param>
+/// <param name="onDone">Called once, on any thread, when all writes have completed.</param>
 internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int Bytes) memory, Action onDone)
 {
     /// <summary>The number of pending writes, plus one until the publisher has passed the message to all queues.</summary>

@@ -17,18 +17,22 @@ namespace LogCluster.QueueService.Publishing;
 /// </summary>
 internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
-    /// <summary>The room above an operator's limit for the waiting messages of sources that are being deleted.</summary>
+    /// <summary>
+    /// The extra capacity above an operator's length limit, reserved for blocked messages whose source queue is being deleted.
+    /// </summary>
     public static Room FlushReserve { get; } = new(1_000, 16 << 20);
 
-    /// <summary>Whether the node is shutting down. A flush then has no limit, because a temporary queue cannot remain.</summary>
+    /// <summary>
+    /// Whether the node is shutting down. Flushes then ignore length limits, because temporary queues do not survive shutdown.
+    /// </summary>
     public bool IsStopping { get; set; }
 
-    /// <summary>Returns whether the writers of a queue must run a survey before each batch.</summary>
+    /// <summary>Returns whether a queue may reject messages, so that its writers must check capacity before each batch.</summary>
     public static bool MayReject(AmqpQueue queue, TopologyCache topology) =>
         topology.OptionsOf(queue.Id) is { } options
         && (options.RejectsOverflow || (options.Declaration.RoutesDeadLetters && topology.HasOperatorLimit(queue.VirtualHost)));
 
-    /// <summary>Returns the room for publishers; null if the caller must retry.</summary>
+    /// <summary>Returns a queue's remaining capacity for published messages; null if the caller must retry.</summary>
     public async Task<(Room Room, ForwardingBackpressure Backpressure)?> ForPublishersAsync(AmqpQueue queue)
     {
         if (await CallLeaderAsync(new() { Queue = queue.Id }) is not { } reported)
@@ -40,7 +44,7 @@ internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links
         return (room, new(queue, reported, this, topology, node));
     }
 
-    /// <summary>Returns the room for dead letters and due messages; null if the caller must retry.</summary>
+    /// <summary>Returns a queue's remaining capacity for dead letters and due messages; null if the caller must retry.</summary>
     public async ValueTask<Room?> ForForwardingAsync(Uuid target, bool isWaiting, bool isFlushing)
     {
         if ((isFlushing && IsStopping) || topology.OptionsOf(target) is not { OperatorLimit: { } cap, Declaration.Length: { } own })
@@ -57,12 +61,12 @@ internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links
         static long RoomOf(long limit, long extra, long used) => Math.Min(limit, long.MaxValue - extra) + extra - Math.Max(0, used);
     }
 
-    /// <summary>Sends a request to the leader of its queue. Returns null if there is no response.</summary>
+    /// <summary>Sends a capacity request to the queue's leader. Returns null if there is no response.</summary>
     public async Task<QueueRoom?> CallLeaderAsync(QueueRoom request) =>
         topology.FindQueue(request.Queue) is { } queue ? await links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), request) : null;
 }
 
-/// <summary>The number of messages and body bytes that a queue accepts; negative above its limit.</summary>
+/// <summary>A queue's remaining capacity in messages and body bytes; negative if the queue exceeds its limit.</summary>
 internal sealed record Room(long Messages, long BodyBytes)
 {
     public static Room Unlimited { get; } = new(long.MaxValue, long.MaxValue);

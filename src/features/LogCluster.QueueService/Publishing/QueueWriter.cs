@@ -66,8 +66,8 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 
     protected static int SizeOf(List<Publication> batch) => batch.Sum(static publication => publication.Message.Bytes.Length);
 
-    /// <summary>Returns the batch that follows a number of waiting messages; it may be empty.</summary>
-    /// <param name="added">Set once when the next message arrives.</param>
+    /// <summary>Returns the next batch after skipping <c>count</c> waiting messages. The batch may be empty.</summary>
+    /// <param name="added">Signalled once when the next message arrives.</param>
     protected List<Publication> BatchAfter(int count, AsyncSignal? added = null)
     {
         lock (_waiting)
@@ -204,7 +204,9 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// </summary>
     private const int LargeMessageBytes = 1 << 20;
 
-    /// <summary>The number of batches sent behind the oldest one. A log recognizes retries of a producer's last five batches.</summary>
+    /// <summary>
+    /// The maximum number of batches pipelined behind the oldest batch. A log deduplicates only a producer's last five batches.
+    /// </summary>
     private const int AheadCountMax = 4;
 
     /// <summary>How long after a write the leader is assumed to remember the producer.</summary>
@@ -213,7 +215,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>The minimum size of a pipelined batch. Smaller batches wait for their predecessor, and grow meanwhile.</summary>
     private static int PipelinedBytesMin => Knob.Of(CostlyBatchBytes);
 
-    /// <summary>The first attempts of the batches behind the current one, in order.</summary>
+    /// <summary>The in-flight produce attempts pipelined behind the current batch, in send order.</summary>
     private readonly Queue<Attempt> _ahead = new();
 
     private readonly MemoryBudget _budget = node.Budgets.AmqpBatches.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal);
@@ -223,7 +225,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>The leader epoch and the monotonic time at which the last committed batch was sent.</summary>
     private (LeaderEpoch? Epoch, long SentMs) _committed;
 
-    /// <summary>The last batch that was sent without a result, and so may have used the sequence.</summary>
+    /// <summary>The last batch whose outcome is unknown, which may have consumed its sequence numbers.</summary>
     private List<Publication>? _undecided;
 
     /// <summary>The backpressure for a delayed exchange; null for other queues.</summary>
@@ -280,8 +282,8 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     }
 
     /// <summary>
-    /// Acquires memory for a batch, and returns the budget that granted it. A message for many queues is copied for a few of them at a
-    /// time. Nothing is held between two attempts.
+    /// Acquires memory for one attempt to write a batch, and returns the granting budget. This limits how many queues copy a message
+    /// concurrently. No memory is held between attempts.
     /// </summary>
     private async ValueTask<MemoryBudget> AcquireAsync(List<Publication> batch)
     {
@@ -292,7 +294,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         return _budget;
     }
 
-    /// <summary>Waits for the result of the oldest batch, and sends later ones meanwhile. After a failure, none is in flight.</summary>
+    /// <summary>Waits for the oldest batch's result while pipelining later batches. After a failure, no batch remains in flight.</summary>
     private async ValueTask<ErrorCode> FinishAsync(Attempt attempt)
     {
         _undecided = attempt.Batch;
@@ -383,7 +385,10 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
 
     private LeaderEpoch? EpochOf(TopicImage topic) => topic.Partitions.GetValueOrDefault(partition)?.LeaderEpoch;
 
-    /// <summary>Completes when the batch has been copied, and appended or queued for its leader. The next cannot overtake it.</summary>
+    /// <summary>
+    /// Starts a produce attempt. Completes once the batch is copied and appended or queued for its leader, so that later batches cannot
+    /// overtake it.
+    /// </summary>
     /// <param name="granting">The budget that has granted the batch's memory, which the attempt releases.</param>
     private ValueTask<Attempt> StartAsync(
         TopicImage topic,

@@ -7,7 +7,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Publishing;
 
-/// <summary>The writers of this node, one for each partition of a queue that has got a message here. Thread-safe.</summary>
+/// <summary>Manages this node's queue writers, one per queue partition to which this node has published. Thread-safe.</summary>
 internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     private readonly ConcurrentDictionary<Uuid, Dictionary<int, QueueWriter>> _byQueue = new();

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>
-/// One timer for all deadlines of a loop. It is rescheduled only for an earlier time, so a busy loop pays nothing. After it has fired, the
-/// loop must set its remaining deadlines again. One thread at a time sets it.
+/// Wakes a loop at its earliest deadline, using a single timer. The timer is rescheduled only for an earlier deadline, which keeps busy
+/// loops cheap. After it fires, the loop must register its remaining deadlines again. Calls must not overlap.
 /// </summary>
 internal sealed class Alarm(TimeProvider time, Action wake)
 {

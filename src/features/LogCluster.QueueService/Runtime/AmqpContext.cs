@@ -32,7 +32,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     private readonly Random _random = runtime.OwnRandom();
     private volatile bool _isStopped;
 
-    /// <summary>The message size above which reads and writes leave the event loop. They then take milliseconds.</summary>
+    /// <summary>The message size above which reads and writes run outside the event loop, because they take milliseconds.</summary>
     internal int BulkBytes { get; } = Knob.Of(1_200 << 10);
 
     public NodeId Self => self;
@@ -129,7 +129,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public Task PauseAsync(long ms) => Task.Delay(TimeSpan.FromMilliseconds(ms), Time);
 
-    /// <summary>Starts work on the loop, after the caller's turn. Its failure is reported, and costs nothing else.</summary>
+    /// <summary>Starts background work on the event loop after the caller's turn. A failure is reported, and has no other effect.</summary>
     public void Spawn(Func<Task> work) => Loop.Post(unused => _ = RunAsync(work), null);
 
     /// <summary>Runs a step immediately or, for bulk messages, on another thread. Never call it on a strand.</summary>
@@ -140,8 +140,8 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
         runtime.Network.OffloadAsync(() => step(state));
 
     /// <summary>
-    /// Continues at low priority after a long background step. A message needs about ten loop turns, and with an ordinary yield each of
-    /// them would wait for another such step.
+    /// Yields at low priority if a background step was slow. With an ordinary yield, each of a message's roughly ten loop turns would wait
+    /// for another slow step.
     /// </summary>
     /// <param name="startedAt">The timestamp at which the step began.</param>
     internal Task GiveWayIfSlowAsync(long startedAt) =>

@@ -26,10 +26,10 @@ public record AmqpFailpoints
     /// <summary>Whether each message of a batch counts against the length limit of a reject-publish queue.</summary>
     public bool CountsBatchAgainstLength { get; init; } = true;
 
-    /// <summary>Whether a delayed message waits in its delay queue for the last moments of its delay.</summary>
+    /// <summary>Whether a message that reaches its delay queue slightly early waits there until its exact due time.</summary>
     public bool WaitsForDueTime { get; init; } = true;
 
-    /// <summary>Whether cursors see a requeued message that they have passed.</summary>
+    /// <summary>Whether cursors re-evaluate a requeued message that is behind their position.</summary>
     public bool RescansRequeued { get; init; } = true;
 
     /// <summary>Whether cursors return to the messages that they skipped when a message group loses its owner.</summary>

@@ -2,7 +2,7 @@ using System.Diagnostics.Metrics;
 
 namespace LogCluster.QueueService.Runtime;
 
-/// <summary>Counts what the AMQP clients of this node do. Durable queues also have the metrics of topics and share groups.</summary>
+/// <summary>The metrics for this node's AMQP clients. Durable queues also report topic and share group metrics.</summary>
 public sealed class AmqpMetrics(Meter meter)
 {
     public UpDownCounter<long> Connections { get; } =

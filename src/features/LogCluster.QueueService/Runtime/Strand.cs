@@ -1,8 +1,8 @@
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>
-/// Runs callbacks one at a time, on the threads of a loop. Code that starts on it also continues there after each await, so the state of
-/// one connection needs no lock. A turn runs all callbacks that have gathered. Any thread may post.
+/// Runs callbacks one at a time on an event loop's threads. Continuations return to the strand after each await, so a connection's state
+/// needs no lock. Each turn runs all queued callbacks. Any thread may post.
 /// </summary>
 internal sealed class Strand(SynchronizationContext loop, IStrandOwner owner) : SynchronizationContext
 {
@@ -67,7 +67,9 @@ internal sealed class Strand(SynchronizationContext loop, IStrandOwner owner) : 
     }
 }
 
-/// <summary>The state that a <see cref="Strand"/> guards. All calls run on it.</summary>
+/// <summary>
+/// Receives the turn and failure callbacks of a <see cref="Strand"/>, which guards the owner's state. All calls run on the strand.
+/// </summary>
 internal interface IStrandOwner
 {
     void OnTurnBeginning();

@@ -4,8 +4,8 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// Keeps the messages of one partition of a queue, in a log or in memory, and drives the <see cref="DeliveryWindow"/> that knows their
-/// states. It decides nothing about them. Only the queue's leader calls it, one call at a time.
+/// Stores one queue partition's messages in a log or in memory, and drives its <see cref="DeliveryWindow"/>. The store makes no delivery
+/// decisions. Only the queue leader uses the store, one call at a time.
 /// </summary>
 internal interface IQueueStore
 {
@@ -23,7 +23,7 @@ internal interface IQueueStore
     /// <summary>Whether the log's disk is short of space.</summary>
     bool IsShortOfSpace => false;
 
-    /// <summary>Whether a store in memory had no room for the last message.</summary>
+    /// <summary>Whether an in-memory store rejected the last message for lack of capacity.</summary>
     bool IsFull => false;
 
     /// <summary>Whether the oldest messages exist only in the object store. Reading them may fail even though the log is intact.</summary>
@@ -38,17 +38,17 @@ internal interface IQueueStore
     /// <summary>The leader epoch. With an offset, it identifies a message even after log truncation.</summary>
     int LeaderEpoch { get; }
 
-    /// <summary>The offset of the next message. Thread-safe.</summary>
+    /// <summary>The offset that the next appended message will receive. Thread-safe.</summary>
     long EndOffset { get; }
 
     /// <summary>Opens the store. Returns false if it closed before it was ready.</summary>
     /// <param name="wake">Called, on any thread, when there may be more messages than the last fill has found, or the store closes.</param>
     Task<bool> OpenAsync(Action wake);
 
-    /// <summary>Runs commands on the window, at the current time. No other thread changes it meanwhile.</summary>
+    /// <summary>Runs commands with exclusive access to the window, after advancing it to the current time.</summary>
     T Drive<T>(Func<DeliveryWindow, T> commands);
 
-    /// <summary>Brings more messages into the window, within <see cref="Drive"/>. Returns true if another call would bring more.</summary>
+    /// <summary>Loads more messages into the window. Call inside <see cref="Drive"/>. Returns true if more remain to be loaded.</summary>
     bool Fill(DeliveryWindow window, FillRequest request);
 
     /// <summary>
@@ -62,13 +62,17 @@ internal interface IQueueStore
     IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
 
     /// <summary>
-    /// Shows some unfinished messages from an offset on to a visitor, within <see cref="Drive"/>. Throws <see cref="IOException"/>.
+    /// Visits a bounded number of unfinished messages, starting at an offset. Call inside <see cref="Drive"/>. Throws
+    /// <see cref="IOException"/>.
     /// </summary>
     /// <param name="visit">Gets a description of the record and its borrowed properties. Returns false to end the scan.</param>
     /// <returns>The offset at which to continue; the same offset while it cannot be read.</returns>
     long Scan(DeliveryWindow window, long offset, Func<OpenRecord, MessageProperties, bool> visit);
 
-    /// <summary>Adds messages to a store in memory, and returns how many it had room for. A log gets its messages from producers.</summary>
+    /// <summary>
+    /// Appends messages to an in-memory store, and returns the number accepted. Log-backed stores receive messages through produce requests
+    /// instead.
+    /// </summary>
     int Append(List<ReadOnlyMemory<byte>> contents);
 
     /// <summary>Returns whether the offset still identifies the same message as in that leader epoch.</summary>
@@ -77,7 +81,7 @@ internal interface IQueueStore
     /// <summary>Persists all changes so far, and returns true once they would survive a failover. Other calls may run meanwhile.</summary>
     Task<bool> StoreAsync();
 
-    /// <summary>Runs a maintenance pass, and returns the monotonic time of the next.</summary>
+    /// <summary>Runs a maintenance pass, and returns the monotonic time when the next pass is due.</summary>
     long Maintain();
 
     /// <inheritdoc cref="SharePartition.ApplyHandover"/>

@@ -39,7 +39,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private readonly DeliveryWindow _window;
     private readonly Spill _spill;
 
-    /// <summary>The open records that have a lease to release.</summary>
+    /// <summary>The open records whose pooled memory must be released.</summary>
     private readonly HashSet<MemoryRecord> _pooled = [];
     private QueueDeclaration _declaration;
     private long _topologyVersion = -1;

@@ -24,10 +24,10 @@ internal sealed class MessageBuffers(AmqpQueue queue, AmqpContext node) : IScanB
     /// <summary>The number of large messages that fit one batch of a <see cref="TopicWriter"/>.</summary>
     private const int LargeRecordsMax = 4;
 
-    /// <summary>The divisor of the user's free queue memory that one cache may use.</summary>
+    /// <summary>Limits one cache to 1/N of the user's free queue memory.</summary>
     private const int BudgetParts = 8;
 
-    /// <summary>The number of smaller reads after which a queue returns to the event loop.</summary>
+    /// <summary>The number of small reads after a bulk read before the queue resumes reading on the event loop.</summary>
     private const int ReadsAfterBulk = 64;
 
     private static int FillBytesMax => Knob.Of(256 << 10);
@@ -69,7 +69,9 @@ internal sealed class MessageBuffers(AmqpQueue queue, AmqpContext node) : IScanB
         _buffer = default;
     }
 
-    /// <summary>Returns a message that the caller must release. This may overwrite the start of a batch with only this record.</summary>
+    /// <summary>
+    /// Converts a record to a message, which the caller must release. May overwrite the start of a single-record batch in the read buffer.
+    /// </summary>
     public AmqpMessage ToMessage(in RecordView record, in RecordBatchHeader batch)
     {
         var body = record.Value.Span;

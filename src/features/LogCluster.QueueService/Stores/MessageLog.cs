@@ -49,7 +49,9 @@ internal sealed class MessageLog(SharePartition share, MessageBuffers buffers)
         }
     }
 
-    /// <summary>Returns the end of the records to read together. A batch of large messages is read alone, into its own buffer.</summary>
+    /// <summary>
+    /// Returns the exclusive end index of the records to fetch in one read. A batch of large messages is read alone, into its own buffer.
+    /// </summary>
     private int EndOfRead(List<OpenRecord> records, int start)
     {
         var first = records[start].Batch;

@@ -30,7 +30,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     /// <summary>The pause after a pass, as a multiple of the time spent without freeing space.</summary>
     private const int RestFactor = 10;
 
-    /// <summary>The file system block size. A smaller file uses no less disk space.</summary>
+    /// <summary>The file system block size, which is the minimum disk space that a file occupies.</summary>
     private const int BlockBytes = 4_096;
 
     private readonly AsyncSignal _stop = new(node.Time);
@@ -47,7 +47,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
 
     public void Stop() => _stop.Close();
 
-    /// <summary>Completes after <see cref="Stop"/>, when it changes no log any more.</summary>
+    /// <summary>Waits until the cleaner has stopped modifying logs. Call after <see cref="Stop"/>.</summary>
     public Task WaitUntilStoppedAsync() => _running;
 
     private async Task RunAsync()

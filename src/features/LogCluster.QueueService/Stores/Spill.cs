@@ -10,12 +10,11 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// The messages of one temporary queue that do not fit into memory, in files that are never flushed. A file has consecutive offsets, and is
-/// deleted when all its messages are done. Memory keeps only the position of each. Large deliveries to a busy client are stored in the same
-/// way. Not thread-safe.
+/// Stores a temporary queue's overflow messages, or large deliveries to a busy client, in files that are never flushed. Each file covers
+/// consecutive offsets, and is deleted when all its messages are done. Only message positions stay in memory. Not thread-safe.
 /// <para>
-/// All queues of a node together leave twice as much of a disk free as they take. A user has its share of that, and a queue takes no more
-/// than it leaves of that share.
+/// A node's spill files together use at most half as much disk space as remains free. Each user has a share of that space. A queue uses no
+/// more of that share than it leaves free.
 /// </para>
 /// <code>
 /// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | group hash (4) | message
@@ -93,7 +92,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         }
     }
 
-    /// <summary>Deletes the files whose messages are all done, also those behind an open message.</summary>
+    /// <summary>Deletes the spill files whose messages are all done, even if an earlier file still has an unfinished message.</summary>
     public void DeleteDone(DeliveryWindow window)
     {
         for (var index = 0; index < _parts.Count && _parts[index].FirstOpenOffset <= window.NextOffset; index++)
@@ -184,7 +183,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
 
         public long BaseOffset { get; } = baseOffset;
 
-        /// <summary>The position after each message.</summary>
+        /// <summary>The file position at which each message ends.</summary>
         public List<int> Ends { get; } = [];
 
         /// <summary>The offset below which all of the file's messages are acknowledged or discarded.</summary>

@@ -10,9 +10,7 @@ using LogCluster.Storage;
 
 namespace LogCluster.QueueService.Stores;
 
-/// <summary>
-/// A durable queue: its messages are in a topic, and its window is that of the <see cref="SharePartition"/> of its group.
-/// </summary>
+/// <summary>Stores a durable queue in a topic, using the delivery window of its group's <see cref="SharePartition"/>.</summary>
 internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpContext node) : IQueueStore, IOffsetWaiter
 {
     private readonly MessageBuffers _buffers = new(queue, node);
@@ -147,7 +145,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         _wake();
     }
 
-    /// <summary>Wakes the leader once, at the next record.</summary>
+    /// <summary>Registers a one-time wakeup of the leader for when the next record is committed.</summary>
     private void WatchRecords()
     {
         if (_isWatching)

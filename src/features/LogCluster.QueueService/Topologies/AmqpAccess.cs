@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Topologies;
 /// Authorizes one caller for queues and exchanges. Either a RabbitMQ permission or an ACL is sufficient, and a DENY ACL overrides both. An
 /// ACL may name the topic, or use <see cref="AmqpAclNames"/>. Thread-safe.
 /// </summary>
-/// <param name="request">For the audit log.</param>
+/// <param name="request">The request name for the audit log.</param>
 internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string request)
 {
     public const string Administrator = AmqpCatalog.AdministratorTag;
@@ -44,7 +44,7 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
         return access with { HasEveryPermission = RouteOwner.IsVirtualHost(owner) || access.HasTag(Administrator) };
     }
 
-    /// <summary>Returns whether the caller has a RabbitMQ user tag. Being a superuser implies none.</summary>
+    /// <summary>Returns whether the caller has a RabbitMQ user tag. Being a superuser does not imply any tag.</summary>
     public bool HasTag(string tag) => (tag == Administrator && caller.Principal == Installer.Principal) || _access.HasTag(tag);
 
     /// <summary>Returns whether a RabbitMQ permission, as opposed to a topic ACL, allows the operation.</summary>
@@ -74,7 +74,9 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     public CatalogEntry? TopicPermissionIn(string host) =>
         _access.IsUnlimited ? null : Catalog.Find(new(CatalogKind.TopicPermission, caller.Principal.Name, host, Subscription.Exchange));
 
-    /// <summary>Returns false if a topic permission forbids a routing key. As in RabbitMQ, a user without one may use any key.</summary>
+    /// <summary>
+    /// Returns whether topic permissions allow a routing key. As in RabbitMQ, a user without a topic permission may use any key.
+    /// </summary>
     public bool PermitsKey(PermissionKind kind, AmqpExchange exchange, string key) =>
         _access.IsUnlimited
         || HasEveryPermission
@@ -83,8 +85,8 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
             != false;
 
     /// <summary>
-    /// Returns a routing key with which the caller may not send to the subscriptions among these queues, or null. The topic permission
-    /// applies on every route to a subscription, such as an exchange binding or a dead-letter exchange.
+    /// Returns a routing key that the caller's topic permission forbids for the target subscriptions, or null. The topic permission applies
+    /// on every route to a subscription, such as an exchange binding or a dead-letter exchange.
     /// </summary>
     public string? FindForbiddenTopic(List<AmqpQueue> targets, List<string> keys)
     {
@@ -191,7 +193,9 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
 /// <param name="NeedsResource">Whether RabbitMQ permissions do not suffice, as for the topic of a Kafka application.</param>
 internal readonly record struct Protection(Resource Resource, AmqpName Permission, bool NeedsResource = false)
 {
-    /// <summary>The operation that the permission must allow, where it differs from that on the resource.</summary>
+    /// <summary>
+    /// The operation to check against the RabbitMQ permission, if it differs from the operation checked on the Kafka resource.
+    /// </summary>
     public AclOperation? Operation { get; init; }
 }
 

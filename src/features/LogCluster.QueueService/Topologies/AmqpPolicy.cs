@@ -10,11 +10,13 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 internal sealed class AmqpPolicy(PolicyRecord record)
 {
-    /// <summary>The limit for matching one name against all policies of its virtual host. It takes a few milliseconds.</summary>
+    /// <summary>
+    /// The regex step limit for matching one name against all policies of its virtual host, equivalent to a few milliseconds.
+    /// </summary>
     private const int StepsPerNameMax = 200_000;
 
     /// <summary>
-    /// The limit for matching a new policy against all existing names, in addition to <see cref="StepsPerExistingName"/>.
+    /// The base regex step limit for matching a new policy against all existing names. Each name adds <see cref="StepsPerExistingName"/>.
     /// </summary>
     private const int StepsPerPolicyMax = 4_000_000;
 
@@ -31,7 +33,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
 
     public bool HasValidPattern => _pattern is not null;
 
-    /// <summary>The key under which a policy replaces another.</summary>
+    /// <summary>The policy's unique key. A new policy replaces an existing policy with the same key.</summary>
     public (string VirtualHost, string Name, bool IsOperator) Identity => (record.VirtualHost, record.Name, record.IsOperator);
 
     public PolicyRecord Record => record;
@@ -61,15 +63,15 @@ internal sealed class AmqpPolicy(PolicyRecord record)
             throw AmqpException.Precondition($"the pattern of a policy must be a regular expression: {error}");
     }
 
-    /// <summary>Returns the policy of one kind that applies among those that match, or null.</summary>
+    /// <summary>Returns the highest-priority operator policy or regular policy among the matches, or null.</summary>
     public static AmqpPolicy? Highest(IReadOnlyList<AmqpPolicy> matching, bool isOperator) =>
         matching
             .Where(policy => policy.Record.IsOperator == isOperator)
             .Aggregate((AmqpPolicy?)null, (best, policy) => best is null || policy.Outranks(best.Record) ? policy : best);
 
     /// <summary>
-    /// Throws <see cref="AmqpException"/> if matching a new queue or exchange would exceed the step limit. Every node repeats the match,
-    /// and the name must not escape a policy.
+    /// Throws <see cref="AmqpException"/> if matching a new queue or exchange against the policies would exceed the step limit. Every node
+    /// repeats the match, and an aborted match would let the name bypass a policy.
     /// </summary>
     public static void CheckCost(IEnumerable<AmqpPolicy> policies, Destination added)
     {
@@ -134,7 +136,10 @@ internal sealed class AmqpPolicy(PolicyRecord record)
                 : !record.IsOperator && record.ApplyTo is "all" or "exchanges"
         );
 
-    /// <summary>A policy can discard or divert messages, so it skips the subscriptions whose topic its owner may not read.</summary>
+    /// <summary>
+    /// Returns whether the policy's owner may read a subscription's topic. Otherwise the policy is skipped, because it could discard or
+    /// divert messages.
+    /// </summary>
     private bool PermitsTopicOf(AmqpQueue queue) =>
         !queue.StoresTopic || _topicPermission?.Permits(PermissionKind.Read, queue.Subscription?.Topic ?? Subscription.AnyTopic) != false;
 

@@ -15,10 +15,12 @@ internal static class AutoCreatedQueues
 
     private const string DeadLetterSuffix = ".DLQ";
 
-    /// <summary>The pause before a dead-letter queue offers a rejected message again, since it discards nothing.</summary>
+    /// <summary>
+    /// The delay before an automatic dead-letter queue redelivers a rejected message. Such queues never discard rejected messages.
+    /// </summary>
     public static RetryDelay DeadLetterRetry { get; } = new(1_000, 1_000, AfterFailure: true, AfterReturn: false);
 
-    /// <summary>Returns the name of a queue's dead-letter queue; null if it is one itself.</summary>
+    /// <summary>Returns the name of a queue's dead-letter queue; null if the queue is itself a dead-letter queue.</summary>
     public static string? DeadLetterQueueOf(string name) =>
         name.EndsWith(DeadLetterSuffix, StringComparison.Ordinal) ? null : name + DeadLetterSuffix;
 

@@ -22,7 +22,8 @@ internal static class DelayedExchanges
     public const string TypeArgument = "x-delayed-type";
 
     /// <summary>
-    /// The most that a message leaves the exchange topic early. It waits out the rest in the delay queue, which hides two commit latencies.
+    /// The maximum time by which a message leaves the exchange topic early. The remaining wait happens in the delay queue, which hides two
+    /// commit latencies.
     /// </summary>
     public const int LeadMsMax = 20;
 

@@ -21,7 +21,9 @@ internal static class DeliveryDelays
 
     public static bool HasEnvelopes(QueueRecord queue) => queue.DelayedExchange == Exchange || queue.Copy is { Exchange: "" };
 
-    /// <summary>Returns whether a delay queue is a restored copy that leaves a message with this due time to its original.</summary>
+    /// <summary>
+    /// Returns whether a restored delay queue copy skips a message with this due time, because the original delay queue delivers it.
+    /// </summary>
     public static bool LeavesToOriginal(QueueRecord delayQueue, long dueMs) =>
         delayQueue.Copy is { DueMsMax: > 0 } copy && dueMs > copy.DueMsMax;
 
@@ -40,7 +42,10 @@ internal static class DeliveryDelays
         return sources;
     }
 
-    /// <summary>Returns the head under which a message waits. Throws <see cref="AmqpException"/> for too many targets.</summary>
+    /// <summary>
+    /// Builds the message head for the delay queue, with an envelope that lists the target queues. Throws <see cref="AmqpException"/> for
+    /// too many targets.
+    /// </summary>
     public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue)
     {
         var envelope = new DelayEnvelope
@@ -65,8 +70,9 @@ internal static class DeliveryDelays
     }
 
     /// <summary>
-    /// Returns the published head of a due message, and those of its queues that still exist. A restore gives the delay queue a new id.
-    /// Its messages then match subscriptions by name alone, because a client may have subscribed again before the restore.
+    /// Unpacks a due message's envelope, and returns the original message head and the target queues that still exist. A restore gives the
+    /// delay queue a new id. Its messages then match subscriptions by name alone, because a client may have subscribed again before the
+    /// restore.
     /// </summary>
     public static (AmqpMessage Head, List<AmqpQueue> Targets) Unwrap(
         AmqpMessage waiting,
@@ -78,7 +84,7 @@ internal static class DeliveryDelays
             ? (head, [.. envelope.Targets.Select(target => Resolve(envelope, target, delayQueue.Record, findQueue)).OfType<AmqpQueue>()])
             : (waiting.WithoutBody(), []);
 
-    /// <summary>Returns the filter with which a copy of a saved delay queue serves a restored queue.</summary>
+    /// <summary>Builds the filter that selects a restored queue's messages from a copy of the backed-up delay queue.</summary>
     public static QueueRecord.DelayCopy CopyOf(QueueRecord delayQueue, QueueRecord saved, string name, int serial) =>
         new()
         {
@@ -118,7 +124,10 @@ internal static class DeliveryDelays
             target.Serial == serial || (!strictSource.IsZero && envelope.DelayQueue != strictSource);
     }
 
-    /// <summary>Returns the only delay queue id for which envelopes must have the queue's serial; zero if all must have it.</summary>
+    /// <summary>
+    /// Returns the id of the only delay queue whose envelopes must match the queue's serial number. Zero means that all envelopes must
+    /// match.
+    /// </summary>
     private static Uuid StrictSourceOf(QueueRecord queue, QueueRecord delayQueue) => queue.RestoreSerial == 0 ? delayQueue.Id : Uuid.Zero;
 
     private static int SerialOf(QueueRecord queue) => queue.RestoreSerial != 0 ? queue.RestoreSerial : queue.Subscription?.Serial ?? 0;

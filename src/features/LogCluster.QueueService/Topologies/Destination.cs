@@ -10,7 +10,7 @@ using LogCluster.Rules.Selectors;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>An exchange or a queue. Only its policy changes, and any thread may read it.</summary>
+/// <summary>A routing destination: an exchange or a queue. Immutable except for its policies, and readable from any thread.</summary>
 internal abstract class Destination(Uuid id, string virtualHost, string name, ReadOnlyMemory<byte> arguments)
 {
     public Uuid Id => id;
@@ -28,14 +28,14 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
 
     public AmqpPolicy? OperatorPolicy => AmqpPolicy.Highest(MatchingPolicies, isOperator: true);
 
-    /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
+    /// <summary>The topic resource used for ACL checks: sending messages requires WRITE, and receiving them requires READ.</summary>
     public abstract Resource Guarded { get; }
 
     public virtual Protection Protection => new(Guarded, Permission);
 
     public AmqpName Permission => field ??= new(virtualHost, name);
 
-    /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
+    /// <summary>The caller that declared this queue or exchange; empty if the cluster had no authorizer.</summary>
     public abstract string Declarer { get; }
 
     /// <summary>The estimated memory use per node, including the topology leader's second copy.</summary>
@@ -57,13 +57,13 @@ internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.I
 
     public override Resource Guarded => Resource.Topic(record.Resource);
 
-    /// <summary>The exchange for the messages that match no binding here; null without one.</summary>
+    /// <summary>The name of the alternate exchange, which receives messages that match no binding; null if there is none.</summary>
     public string? Alternate => (Arguments.Find(AlternateArgument) ?? Policy?.Definition.Find(AlternateArgument))?.Text;
 
     /// <summary>The user who set the alternate exchange.</summary>
     public RouteOwner Owner { get; private set; } = new(record.Owner);
 
-    /// <summary>The name of its delay queue; null unless it is a delayed exchange.</summary>
+    /// <summary>The name of the exchange's delay queue; null unless this is a delayed exchange.</summary>
     public string? DelayQueue { get; } = record.Type == DelayedExchanges.Type ? DelayedExchanges.QueueNameOf(record.Name) : null;
 
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
@@ -98,7 +98,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>The topic subscription whose messages the queue stores; null for other queues.</summary>
     public Subscription? Subscription { get; } = Subscription.Of(record);
 
-    /// <summary>The selector of its subscription; null without one.</summary>
+    /// <summary>The JMS selector of the queue's subscription, or null.</summary>
     public MessageSelector? Selector => field ??= MessageSelector.Parse(Subscription?.Selector);
 
     public QueueOptions Options { get; private set; } = new(record, policy: null);
@@ -117,13 +117,18 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         Subscription.OwnsName(record.Name)
         || record.Subscription?.Topic.StartsWith(ResourceNames.GeneratedPrefix, StringComparison.Ordinal) == false;
 
-    /// <summary>The ACL names that guard bindings to the queue. No pattern lets a user bypass the topic of a subscription.</summary>
+    /// <summary>
+    /// The ACL names that authorize bindings to the queue. Subscriptions require a topic ACL, so that permission patterns cannot bypass
+    /// topic permissions.
+    /// </summary>
     public Protection InboundProtection => StoresTopic ? Protection with { NeedsResource = true } : Protection;
 
     /// <summary>The ACL names that guard publishing through the default exchange.</summary>
     public Protection DirectProtection => InboundProtection with { Permission = DirectPermission };
 
-    /// <summary>The ACL names that guard creation and deletion, which never affect a topic that the queue does not own.</summary>
+    /// <summary>
+    /// The ACL names that authorize creating and deleting the queue. These operations never affect a topic that the queue does not own.
+    /// </summary>
     public Protection OwnProtection => new(Resource.Topic(AclName), Permission);
 
     public Protection GroupProtection => new(Resource.Group(AclName), Permission);
@@ -139,7 +144,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
                 : 0
         );
 
-    /// <summary>Returns whether the subscriber may read a topic. A wildcard must not bypass its topic permission.</summary>
+    /// <summary>
+    /// Returns whether the subscriber may read a message's topic, so that wildcard subscriptions cannot bypass topic permissions.
+    /// </summary>
     public bool MayReceive(AmqpExchange source, string key, Authorizer authorizer) =>
         RouteOwner.CallerOf(record.Owner) is not { } subscriber
         || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key);
@@ -157,7 +164,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         Options = new(record, Policy, OperatorPolicy);
     }
 
-    /// <summary>Returns the topic to which its messages are written; null if this image lacks it.</summary>
+    /// <summary>
+    /// Returns the topic to which this queue's messages are written; null if the metadata image does not contain the topic.
+    /// </summary>
     public TopicImage? FindWriteTopic(MetadataImage image) =>
         !IsDelayQueue ? image.FindTopic(record.TopicId)
         : QueueResources.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
@@ -215,7 +224,7 @@ internal sealed class AmqpBinding(BindingRecord record)
 
     public BindingRecord Record => record;
 
-    /// <summary>The sequence number in which the topology added this binding.</summary>
+    /// <summary>The binding's sequence number, in the order that bindings were added to the topology.</summary>
     public long Serial { get; init; }
 
     public RouteOwner Owner { get; } = RouteOwner.Of(record);

@@ -8,9 +8,9 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The bindings of a consistent-hash exchange, whose keys are weights. Each binding draws a number from the message and its target, and the
-/// best draw wins (weighted rendezvous hashing, by Schindelhauer and Schomaker). So all nodes agree without any state, and a binding that
-/// comes or goes moves only its own messages.
+/// The binding index for consistent-hash exchanges, whose binding keys are weights. Uses weighted rendezvous hashing (Schindelhauer and
+/// Schomaker): each binding scores the message, and the best score wins. All nodes agree without shared state, and adding or removing a
+/// binding remaps only that binding's messages.
 /// </summary>
 internal sealed class HashIndex : IBindingIndex
 {

@@ -25,7 +25,9 @@ internal readonly record struct QueueArguments(FieldTable Table)
             .Select(key => $"x-{key}"),
     ];
 
-    /// <summary>The arguments that must match when a queue is redeclared. As in RabbitMQ, those that its type ignores may differ.</summary>
+    /// <summary>
+    /// The arguments that must match when a queue is redeclared. As in RabbitMQ, arguments that the queue type ignores may differ.
+    /// </summary>
     public IEnumerable<string> Compared =>
         ComparedForAnyType.Except(IsQuorum ? [PriorityKey, "x-queue-mode"] : [DeliveryLimitKey], StringComparer.Ordinal);
 
@@ -38,14 +40,17 @@ internal readonly record struct QueueArguments(FieldTable Table)
 
     public bool HasSingleActiveConsumer => Table.Find(SingleActiveKey)?.Flag == true;
 
-    /// <summary>The existing topic that the queue reads; null if it gets its own.</summary>
+    /// <summary>The existing Kafka topic that the queue reads; null if the queue does not use an existing topic.</summary>
     public string? Topic => Table.Find(TopicKey)?.Text;
 
     public bool IsAutoCreated => Table.Find(AutoCreatedQueues.Argument)?.Flag == true;
 
     public bool NamesType => Table.Find(TypeKey) is not null;
 
-    /// <summary>Converts the numbers that RabbitMQ also accepts as strings, which is how Spring's <c>@Argument</c> sends them.</summary>
+    /// <summary>
+    /// Returns the arguments with numeric strings converted to numbers, where RabbitMQ accepts both. Spring's <c>@Argument</c> sends
+    /// numbers as strings.
+    /// </summary>
     public FieldTable WithParsedNumbers() =>
         FieldTable.Of(
             Table.Fields.Select(field =>
@@ -60,7 +65,7 @@ internal readonly record struct QueueArguments(FieldTable Table)
     public FieldTable AsQuorum() => FieldTable.Of([.. Table.Fields, Field.Of(TypeKey, "quorum")]);
 
     /// <summary>Validates the arguments of a new queue. Throws <see cref="AmqpException"/> if they are invalid.</summary>
-    /// <param name="queue">Describes the queue for the client.</param>
+    /// <param name="queue">The queue's description for error messages.</param>
     public void Check(string queue, QueueBehavior behavior)
     {
         foreach (var field in Table.Fields)

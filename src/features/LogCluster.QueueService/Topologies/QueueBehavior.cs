@@ -8,7 +8,7 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 /// <param name="HasPriority255">Whether priorities 254 and 255 are distinct.</param>
 /// <param name="FollowsRabbit43">
-/// As a quorum queue it has the rules of RabbitMQ 4.3: 32 priorities, delayed retries, and free returns.
+/// Whether a quorum queue follows RabbitMQ 4.3: 32 priorities, delayed retries, and returns that do not count as failures.
 /// </param>
 internal readonly record struct QueueBehavior(bool HasPriority255, bool FollowsRabbit43)
 {

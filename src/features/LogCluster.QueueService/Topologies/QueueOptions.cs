@@ -130,8 +130,8 @@ internal sealed class QueueOptions
     public bool RejectsOverflow => Overflow is Overflow.Reject or Overflow.RejectAndDeadLetter;
 
     /// <summary>
-    /// The length limit of the operator policy, at which dead letters and due messages wait at their source. Null without one, and for a
-    /// queue that drops its head instead.
+    /// The operator policy's length limit, at which dead letters and due messages wait at their source. Null if unset, or if the queue uses
+    /// drop-head overflow.
     /// </summary>
     public LengthLimit? OperatorLimit { get; }
 
@@ -144,16 +144,20 @@ internal sealed class QueueOptions
     /// <summary>The caller whose permissions apply to dead-lettering; empty if the cluster had no authorizer.</summary>
     public string DeadLetterOwner { get; }
 
-    /// <summary>The caller whose policy adds the routing key to the exchange of an argument; otherwise empty.</summary>
+    /// <summary>
+    /// The policy's owner, if a policy sets the dead-letter routing key and a queue argument sets the exchange; otherwise empty.
+    /// </summary>
     public string DeadLetterKeyOwner { get; }
 
     /// <summary>The caller who set the policy; empty without a policy or an authorizer.</summary>
     public string PolicyOwner { get; }
 
-    /// <summary>The queue that is created on demand for the poison messages of an auto-created queue; otherwise null.</summary>
+    /// <summary>
+    /// The name of the dead-letter queue created on demand for an auto-created queue's poison messages; null for other queues.
+    /// </summary>
     public string? OwnDeadLetterQueue { get; }
 
-    /// <summary>Whether this is such a dead-letter queue, which requeues what its consumers reject.</summary>
+    /// <summary>Whether rejected messages are requeued, because this is the dead-letter queue of an auto-created queue.</summary>
     public bool KeepsRejected { get; }
 
     /// <summary>Returns the length limit that a policy sets, or null.</summary>

@@ -27,7 +27,7 @@ internal static class ResourceNames
 
     /// <summary>Returns the Kafka resource name for a queue or exchange.</summary>
     /// <param name="virtualHosts">All virtual hosts of the cluster.</param>
-    /// <param name="mustHash">The plain name has turned out to collide with that of another topic.</param>
+    /// <param name="mustHash">Whether to add a hash because the plain name collides with another topic.</param>
     public static string Of(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash = false)
     {
         var prefix = PrefixOf(virtualHost);
@@ -47,9 +47,7 @@ internal static class ResourceNames
             : Of(virtualHost, name, virtualHosts, mustHash: true) + QueueResources.NameSuffix;
     }
 
-    /// <summary>
-    /// Returns a queue's ACL name, without what <see cref="OfQueue"/> added.
-    /// </summary>
+    /// <summary>Returns a queue's ACL name: its resource name without the additions made by <see cref="OfQueue"/>.</summary>
     public static string InAcls(QueueRecord queue)
     {
         var (prefix, resource) = (PrefixOf(queue.VirtualHost), queue.Resource);

@@ -25,11 +25,15 @@ internal sealed class RouteOwner(string owner)
     public static Caller? CallerOf(string owner) => Caller.TryParse(IsVirtualHost(owner) ? owner[..^VirtualHostMark.Length] : owner);
 
     /// <summary>
-    /// Returns the owner of a binding. Its ends are fixed, so one that belongs to the virtual host is never checked again.
+    /// Returns the owner of a binding. A binding owned by its virtual host is never reauthorized, because its source and destination cannot
+    /// change.
     /// </summary>
     public static RouteOwner Of(BindingRecord binding) => new(IsVirtualHost(binding.Owner) ? "" : binding.Owner);
 
-    /// <summary>Returns whether declaring a working route again transfers it. A route that depends on no user stays as it is.</summary>
+    /// <summary>
+    /// Returns whether redeclaring a working route transfers ownership to the new declarer. Routes that depend on no user are never
+    /// transferred.
+    /// </summary>
     public static bool IsReplaced(string current, string declarer) =>
         !IsVirtualHost(current)
         && CallerOf(current)?.Principal is { } user

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Topologies;
 internal sealed record RoutingTable
 {
     /// <summary>
-    /// The limit of the <see cref="RoutingWork"/> for a message. A fanout to all queues that a node can have stays below it.
+    /// The maximum <see cref="RoutingWork"/> steps per message, enough for a fanout to as many queues as a node supports.
     /// </summary>
     public const int StepsMax = 1_000_000;
 

@@ -12,7 +12,7 @@ internal static class SelectorBudget
     /// <summary>The selector cost that is always accepted, because writing the message to its queue would cost more.</summary>
     private const int FreeSteps = 100;
 
-    /// <summary>The limit per user and topic: about a quarter of a millisecond.</summary>
+    /// <summary>The maximum selector steps per user and topic, equivalent to about 0.25 ms per message.</summary>
     private const int StepsMax = 25_000;
 
     /// <summary>Returns why a subscription does not fit the budget, or null.</summary>

@@ -30,14 +30,16 @@ public sealed record Subscription(string ClientId, string Name, bool IsDurable, 
     /// <summary>Whether only one link uses the subscription, which is deleted with that link.</summary>
     internal bool IsPrivate => !IsDurable && !IsShared;
 
-    /// <summary>The name of its queue, which is reserved and unique to this client id and name.</summary>
+    /// <summary>The name of the subscription's queue. The name is reserved, and unique per client id and subscription name.</summary>
     internal string QueueName => $"{(IsDurable ? DurablePrefix : NonDurablePrefix)}{Escape(ClientId)}.{Escape(Name)}";
 
     /// <summary>Returns whether a name is that of a subscription's queue or dead-letter queue.</summary>
     internal static bool OwnsName(string queue) =>
         queue.StartsWith(DurablePrefix, StringComparison.Ordinal) || queue.StartsWith(NonDurablePrefix, StringComparison.Ordinal);
 
-    /// <summary>Throws <see cref="AmqpException"/> if a client id, name or selector exceeds a string of the internal protocols.</summary>
+    /// <summary>
+    /// Throws <see cref="AmqpException"/> if a client id, name or selector exceeds the internal protocols' string limit of 32,767 bytes.
+    /// </summary>
     internal static void CheckLength(string field, string text)
     {
         if (Encoding.UTF8.GetByteCount(text) > short.MaxValue)

@@ -9,11 +9,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The exchanges, queues and bindings of all virtual hosts: a function of the records of <c>__amqp_topology</c>. The key of a record is the
-/// id of its object, and the value a kind and the object. Bindings name their ends by id, and one whose end is missing leads nowhere. So
-/// compaction may leave the records in any order, and one tombstone deletes an object with any number of bindings. Not thread-safe.
+/// The exchanges, queues and bindings of all virtual hosts, built from <c>__amqp_topology</c>. A record's key is an object id, and its
+/// value is a type id followed by the object. Bindings reference their source and destination by id, and are inactive if either is missing.
+/// Record order after compaction therefore does not matter, and one tombstone deletes an object regardless of its bindings. Not
+/// thread-safe.
 /// </summary>
-/// <param name="routes">Whether to maintain a <see cref="RoutingTable"/>. The state of the leader needs none.</param>
+/// <param name="routes">Whether to maintain a <see cref="RoutingTable"/>, which the topology leader's state machine does not need.</param>
 internal sealed class Topology(bool routes = false)
 {
     private readonly Dictionary<Uuid, Destination> _destinations = [];
@@ -29,7 +30,7 @@ internal sealed class Topology(bool routes = false)
     private volatile RoutingTable _routes = RoutingTable.Empty;
     private long _lastSerial;
 
-    /// <summary>The routes after the last record. Any thread may read them.</summary>
+    /// <summary>The routing table as of the last applied record. Readable from any thread.</summary>
     public RoutingTable Routes => _routes;
 
     public SetsByKey<Uuid, AmqpBinding> BindingsFrom { get; } = new();

@@ -18,7 +18,7 @@ namespace LogCluster.QueueService.Topologies;
 /// Caches the topology on this node and forwards changes to the topology leader; see <see cref="TopologyLeases"/>. Thread-safe.
 /// </summary>
 /// <param name="onQueueDeleted">Gets the id of each queue that is no longer ready.</param>
-/// <param name="onOptionsChanged">Called when queues may have other options.</param>
+/// <param name="onOptionsChanged">Called when queue options may have changed.</param>
 internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uuid> onQueueDeleted, Action onOptionsChanged)
 {
     private const int RetryPauseMs = 50;
@@ -125,7 +125,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     }
 
     /// <summary>
-    /// Returns a ready queue's options, or null. Takes the lock, because a queue briefly has another policy while its own is replaced.
+    /// Returns a ready queue's options, or null. Takes the lock to avoid seeing intermediate options while a policy is being replaced.
     /// </summary>
     public QueueOptions? OptionsOf(Uuid queue)
     {
@@ -206,7 +206,10 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             await FollowAsync();
     }
 
-    /// <summary>Reads the log from its start. The previous state stays in use until the new one has caught up.</summary>
+    /// <summary>
+    /// Rebuilds the cache from the start of the topology log, and then follows the log. The previous state stays in use until the rebuild
+    /// catches up.
+    /// </summary>
     private async Task FollowAsync()
     {
         var state = new Topology(routes: true);

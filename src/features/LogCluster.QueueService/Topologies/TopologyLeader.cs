@@ -14,8 +14,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The coordinator of the topology, on the node that leads <c>__amqp_topology</c>. A queue with a topic takes several writes, so its
-/// record says first what is intended, and each leader finishes what it finds. Thread-safe.
+/// Coordinates topology changes on the node that leads <c>__amqp_topology</c>. Creating or deleting a topic-backed queue takes several
+/// writes. The queue's record therefore stores the intent first, and each new leader completes unfinished operations. Thread-safe.
 /// <code>
 /// Creating --topic and group exist--> Ready --deleted or lost--> Deleting --topic and group are gone--> tombstone
 ///     +-------------------------one of them is refused--------------^
@@ -101,7 +101,9 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         return result is { Refusal: 0 } ? await ConfirmAsync(leases, leases.CommittedOffset) : result;
     }
 
-    /// <summary>Waits until all lease holders know the topology below an offset. Returns null after a loss of leadership.</summary>
+    /// <summary>
+    /// Waits until all lease holders have applied the topology records below an offset. Returns null after a loss of leadership.
+    /// </summary>
     private async Task<ChangeResult?> ConfirmAsync(TopologyLeases leases, long offset)
     {
         await leases.WaitForHoldersAsync(offset);

@@ -7,9 +7,9 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Serves the topology to all nodes, for one leadership. A client may bind on one node and publish on another at once. So a node routes
-/// only under a lease, which it gets with all committed records, and a change is confirmed when each node has applied it or has lost its
-/// lease (Gray and Cheriton, "Leases"). Thread-safe.
+/// Serves topology records and routing leases to all nodes during one leader epoch. Leases let a client bind on one node and immediately
+/// publish on another. A node routes only while it holds a lease, which is granted together with all committed records. A change is
+/// confirmed once every node has applied it or lost its lease (Gray and Cheriton, "Leases"). Thread-safe.
 /// <para>
 /// Fencing does not revoke a lease: after a connection reset, the controller fences a broker seconds before the broker can notice. A new
 /// leader therefore assumes that its predecessor grants leases to every broker until it must have noticed.
@@ -24,7 +24,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
 
     private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
 
-    /// <summary>How often a wait looks for brokers that were fenced.</summary>
+    /// <summary>The interval at which a wait for lease holders checks for fenced brokers.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
 
     private static int TopologyFetchBytes => Knob.Of(1 << 20);
@@ -49,8 +49,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     public long CommittedOffset => partition.HighWatermark.Current;
 
     /// <summary>
-    /// Whether this leader may grant leases. A leader that hears neither from the controller nor from all its followers may have a
-    /// successor.
+    /// Whether this leader may grant leases. It requires contact with the controller or all followers; otherwise it may have been replaced.
     /// </summary>
     private bool MayGrant =>
         partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasLeaderLease);
@@ -98,7 +97,9 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
         return MayGrant && node.IsLive(holder) ? response : null;
     }
 
-    /// <summary>Completes when no node routes without the records below a committed offset. Any later lease includes them.</summary>
+    /// <summary>
+    /// Waits until every node has applied the records below a committed offset, or lost its lease. Later leases include those records.
+    /// </summary>
     public async Task WaitForHoldersAsync(long offset)
     {
         for (var endMs = Math.Max(node.MonotonicMs, _overlapEndMs) + LeaseMs; node.MonotonicMs < endMs && node.Failpoints.WaitsForLeases; )

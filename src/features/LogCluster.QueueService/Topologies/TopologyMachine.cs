@@ -197,7 +197,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         _deleted.Push(id);
     }
 
-    /// <summary>Deletes some bindings of deleted objects.</summary>
+    /// <summary>Deletes the next batch of bindings whose source or destination was deleted.</summary>
     public void Sweep()
     {
         for (var left = TombstonesPerTurn; left > 0 && _deleted.TryPeek(out var id); )
@@ -211,7 +211,8 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
     }
 
     /// <summary>
-    /// Rejects a policy change that would give a tiered queue a length limit. Deleting a policy can do so too, by exposing another.
+    /// Rejects a policy change that would give a tiered queue a length limit. Deleting a policy can do so too, by activating a
+    /// lower-priority policy.
     /// </summary>
     private ChangeResult? RefusalForTiering(Uuid policyId, PolicyRecord? replacement)
     {

@@ -18,21 +18,24 @@ internal sealed class CommitAttempts(AmqpContext node)
 
     public static ErrorCode ErrorOf(TransactionResponse? response) => (ErrorCode?)response?.Code ?? ErrorCode.RequestTimedOut;
 
-    /// <summary>Announces that the following requests commit the transaction if they succeed.</summary>
+    /// <summary>Enters the deciding state, in which a successful request commits the transaction.</summary>
     public void BeginDecision()
     {
         Invariant.Check(State == CommitState.Preparing && _failure is null);
         State = CommitState.Deciding;
     }
 
-    /// <summary>Returns to preparing, after a one-phase commit has certainly had no effect.</summary>
+    /// <summary>Returns to the preparing state after a one-phase commit is known to have had no effect.</summary>
     public void CancelDecision()
     {
         Invariant.Check(State == CommitState.Deciding);
         State = CommitState.Preparing;
     }
 
-    /// <summary>Returns the first result that is not retriable. Throws <see cref="AmqpException"/> once the commit has failed.</summary>
+    /// <summary>
+    /// Retries an operation until its result is not retriable, and returns that result. Throws <see cref="AmqpException"/> once the commit
+    /// has failed.
+    /// </summary>
     /// <param name="awaited">Names the resource in the timeout error.</param>
     public async Task<ErrorCode> RetryAsync(object awaited, Func<Task<ErrorCode>> attempt)
     {
@@ -51,12 +54,14 @@ internal sealed class CommitAttempts(AmqpContext node)
         }
     }
 
-    /// <summary>Stops all concurrent requests, and returns the first failure for the caller to throw.</summary>
+    /// <summary>
+    /// Marks the commit as failed, which stops all concurrent retries. Returns the first recorded failure for the caller to throw.
+    /// </summary>
     public AmqpException Fail(string reason) =>
         Interlocked.CompareExchange(ref _failure, AmqpException.Precondition(reason), null) ?? _failure;
 }
 
-/// <summary>Determines what a failure of a commit proves about its outcome.</summary>
+/// <summary>The progress of a commit, which determines whether a failure implies a rollback.</summary>
 internal enum CommitState
 {
     /// <summary>No request can commit the transaction yet, so a failure rolls it back.</summary>

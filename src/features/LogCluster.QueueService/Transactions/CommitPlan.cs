@@ -10,10 +10,12 @@ namespace LogCluster.QueueService.Transactions;
 /// <summary>The work of a transaction, grouped by partition. It borrows its messages, and does not change once its commit starts.</summary>
 internal sealed class CommitPlan
 {
-    /// <summary>The sends to durable queues. Several queues may share a topic, and so a producer sequence.</summary>
+    /// <summary>The messages for durable queues, by partition. Queues that share a topic also share a producer sequence.</summary>
     public Dictionary<TopicPartition, List<(AmqpQueue Queue, AmqpMessage Message)>> Writes { get; } = [];
 
-    /// <summary>The queues that prepare settlements or stage messages, by their names in the coordinator.</summary>
+    /// <summary>
+    /// The queue partitions that prepare settlements or stage messages, keyed by their participant names in the transaction coordinator.
+    /// </summary>
     public Dictionary<TopicPartition, ParticipantWork> Participants { get; } = [];
 
     /// <summary>The total size of the sends to each queue, by queue id.</summary>
@@ -43,7 +45,7 @@ internal sealed class CommitPlan
         sends.Add((queue, message));
     }
 
-    /// <summary>Returns the work of a participant, which it adds if necessary.</summary>
+    /// <summary>Returns the work entry for a participating queue partition, creating the entry if necessary.</summary>
     public ParticipantWork WorkOf(AmqpQueue queue, int partition)
     {
         var name = QueueParticipants.Of(queue.Record.Topic, queue.Id, partition);
@@ -56,6 +58,6 @@ internal sealed record ParticipantWork(AmqpQueue Queue, int Partition)
 {
     public List<ParticipantCall.EnlistedSettlement> Settled { get; } = [];
 
-    /// <summary>The sends to a temporary queue.</summary>
+    /// <summary>The messages that the transaction sends to a temporary queue.</summary>
     public List<AmqpMessage> Staged { get; } = [];
 }

@@ -31,10 +31,13 @@ internal sealed class CommitWriter(
     /// <summary>The batch size above which a write must leave disk headroom.</summary>
     private const int LargeBatchBytes = 1 << 20;
 
-    /// <summary>The most message bytes in one batch, and so in a one-phase commit.</summary>
+    /// <summary>The maximum message bytes per batch, which also limits the size of a one-phase commit.</summary>
     public static int CommitBatchBytes => Knob.Of(256 << 10);
 
-    /// <summary>Produces the sends of one partition. Returns false, without any effect, if they do not fit one phase.</summary>
+    /// <summary>
+    /// Produces the transaction's messages to one partition. Returns false without writing if a one-phase commit would need more than one
+    /// batch.
+    /// </summary>
     public async Task<bool> TryProduceAsync(int partition, List<(AmqpQueue Queue, AmqpMessage Message)> sends)
     {
         for (var (sequence, countMax) = (0, sends.Count); sequence < sends.Count; )

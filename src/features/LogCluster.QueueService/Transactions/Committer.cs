@@ -23,7 +23,9 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     private int _busyCount;
     private long _createdCount;
 
-    /// <summary>Runs a commit on the event loop. The task never fails, and the plan's messages are not used after it.</summary>
+    /// <summary>
+    /// Runs a commit on the event loop. The task never faults, and the plan's messages may be released once it completes.
+    /// </summary>
     public Task<CommitResult> CommitAsync(CommitPlan plan)
     {
         var done = new TaskCompletionSource<CommitResult>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -58,7 +60,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
         }
     }
 
-    /// <summary>Fails the commit unless all its messages fit the queues that reject publishes at their length limits.</summary>
+    /// <summary>Fails the commit if its messages would exceed the length limit of a queue that rejects publishes on overflow.</summary>
     private async Task CheckLengthLimitsAsync(CommitPlan plan, CommitAttempts attempts)
     {
         var rooms = new QueueCapacityCheck(topology, links, node);

@@ -15,7 +15,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry.Calls;
 
 /// <summary>
-/// The context of one attempt to evaluate a request on one state: parameters, caller permissions and records to write. Single use.
+/// The single-use context for evaluating a request against one registry snapshot: parameters, caller permissions and records to write.
 /// </summary>
 internal sealed class CallContext
 {
@@ -92,7 +92,7 @@ internal sealed class CallContext
     public bool Sees(string subject) => May(AclOperation.Describe, subject);
 
     /// <summary>
-    /// Returns whether the caller may read a version only because a schema that it may read references it, directly or transitively.
+    /// Returns whether a version is visible to the caller only through direct or transitive references from a readable schema.
     /// </summary>
     public bool SeesOnlyByReference(string subject, int version) =>
         !Sees(subject) && (_referenced ??= FindReferenced()).Contains((subject, version));
@@ -172,8 +172,8 @@ internal sealed class CallContext
     }
 
     /// <summary>
-    /// Returns whether the caller has exhausted its memory share. One tenant may use half of the memory, the next half of the rest, and
-    /// only an administrator all of it.
+    /// Returns whether the caller has exhausted its memory share. Each tenant may use half of the memory that others leave free;
+    /// administrators may use all of it.
     /// </summary>
     private bool HasUsedItsShare()
     {

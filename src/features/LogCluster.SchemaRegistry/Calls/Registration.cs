@@ -36,7 +36,8 @@ internal sealed class Registration
     private RegistryState State => _call.State;
 
     /// <summary>
-    /// The submitted schema, parsed leniently so that lookups find schemas accepted by another registry. Only new versions are strict.
+    /// The submitted schema, parsed leniently so that lookups find schemas accepted by another registry. Only new versions are parsed
+    /// strictly.
     /// </summary>
     private Schema Lenient => field ??= Parse(isNew: false);
 
@@ -66,8 +67,8 @@ internal sealed class Registration
     }
 
     /// <summary>
-    /// Returns the version with this schema, and adds it if it is missing. Only adding requires WRITE, because serializers register the
-    /// shared imports of a schema again.
+    /// Returns the subject version with the submitted schema, registering a new version if necessary. Only a new version requires WRITE,
+    /// because serializers re-register shared imports.
     /// </summary>
     /// <param name="requested">The subject in the request, which may be an alias.</param>
     public SubjectVersion Register(string requested)
@@ -172,8 +173,8 @@ internal sealed class Registration
     }
 
     /// <summary>
-    /// Finds a schema of another subject that differs at most in formatting, by its GUID: the digest of the unformatted text. Comments are
-    /// formatting too, so a text with other comments is shared only if the caller may already read it.
+    /// Finds an equivalent schema under another subject, ignoring formatting. Searches by GUID, the digest of the unformatted text. A
+    /// schema whose comments differ is reused only if the caller may already read it.
     /// </summary>
     private StoredSchema? FindShared(SchemaSource source, SchemaSource unformatted)
     {
@@ -214,11 +215,13 @@ internal sealed class Registration
 
     private IEnumerable<StoredSchema> WithGuid(Guid guid) => State.Guids.GetValueOrDefault(guid, []).Select(id => State.Ids[id].Schema);
 
-    /// <summary>Creates a stored schema with a GUID that no different schema has, even one with the same text in another format.</summary>
+    /// <summary>
+    /// Creates a stored schema with a unique GUID. Schemas with identical text but different formats receive different GUIDs.
+    /// </summary>
     private StoredSchema Create(int id, SchemaSource source, Guid guid) =>
         new(id, source, GuidsFrom(guid).First(one => WithGuid(one).All(other => other.Source == source)));
 
-    /// <summary>Returns the endless sequence of GUIDs that a schema tries until one is free.</summary>
+    /// <summary>Generates an infinite sequence of candidate GUIDs, for resolving GUID collisions.</summary>
     private static IEnumerable<Guid> GuidsFrom(Guid first)
     {
         for (var guid = first; ; guid = StoredSchema.DigestOf(new("", $"{guid}", [])))

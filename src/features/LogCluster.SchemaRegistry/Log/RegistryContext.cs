@@ -16,7 +16,9 @@ namespace LogCluster.SchemaRegistry.Log;
 
 /// <summary>The node services that the schema registry depends on.</summary>
 /// <param name="Reads">The router for cache fetches, which must not wait behind forwarded calls.</param>
-/// <param name="IsOnlyNode">No other node is configured, so the topic gets no more replicas than there are brokers.</param>
+/// <param name="IsOnlyNode">
+/// Whether no other node is configured. If so, the topic's replication factor is capped at the broker count.
+/// </param>
 public sealed record RegistryContext(
     NodeConfig Config,
     LiveConfig Live,

@@ -13,7 +13,7 @@ namespace LogCluster.SchemaRegistry.Log;
 internal sealed partial class SchemaCache(RegistryContext node)
     : MaterializedView<RegistryState>(RegistryContext.Source, new(node.Partitions, node.Reads), node.Gate, node.Runtime.Time)
 {
-    /// <summary>The minimum interval between background refreshes, through which deletions reach readers of the cached state.</summary>
+    /// <summary>The minimum interval between background refreshes, which make deletions visible to readers of the cached state.</summary>
     private const int RecentMs = 1_000;
 
     private readonly MemoryCharge _memory = new(node.Memory);

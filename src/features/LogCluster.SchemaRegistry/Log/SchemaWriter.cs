@@ -79,7 +79,8 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
     }
 
     /// <summary>
-    /// Evaluates a change on the latest state and appends its records. Returns true once committed. After false, they may still commit.
+    /// Evaluates a change on the latest state and appends its records. Returns true once committed. If it returns false, the outcome is
+    /// unknown.
     /// </summary>
     public async Task<bool> TryCommitAsync(Func<RegistryState, IReadOnlyList<StateRecord>> decide)
     {

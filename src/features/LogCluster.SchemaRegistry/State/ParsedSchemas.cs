@@ -10,7 +10,7 @@ namespace LogCluster.SchemaRegistry.State;
 internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
 {
     /// <summary>
-    /// The divisor of the parsing cost charged for stored schemas, so that a request can search or check hundreds of large versions.
+    /// The factor by which the charged parsing cost of stored schemas is reduced, so that one request can check hundreds of large versions.
     /// </summary>
     public const int Discount = 8;
 

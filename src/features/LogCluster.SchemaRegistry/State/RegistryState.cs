@@ -10,9 +10,9 @@ namespace LogCluster.SchemaRegistry.State;
 
 /// <summary>A snapshot of <c>_schemas</c> below an offset. Immutable, so requests read it without a lock.</summary>
 /// <param name="Guids">The ids by their GUIDs, and by the digests of their content.</param>
-/// <param name="Settings">The records CONFIG and MODE, by that type and their subject, which is empty for the whole registry.</param>
+/// <param name="Settings">The CONFIG and MODE records, keyed by record type and subject. An empty subject means the whole registry.</param>
 /// <param name="Retired">The digests of the ids that were deleted permanently.</param>
-/// <param name="HasForeignFeatures">Another registry has stored contexts or rules.</param>
+/// <param name="HasForeignFeatures">Whether another registry has stored contexts or rules.</param>
 internal sealed record RegistryState(
     ImmutableSortedDictionary<string, ImmutableSortedDictionary<int, SubjectVersion>> Subjects,
     ImmutableDictionary<int, SchemaUses> Ids,
@@ -70,7 +70,7 @@ internal sealed record RegistryState(
     private string? InForce(string type, string subject, string name) => SettingOf(type, subject, name) ?? SettingOf(type, "", name);
 }
 
-/// <summary>A schema with its id, which all its versions share. Thread-safe.</summary>
+/// <summary>A registered schema and its id, shared by all subject versions that use the schema. Thread-safe.</summary>
 internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid)
 {
     public int Id => id;
@@ -107,8 +107,10 @@ internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid
 internal sealed record SchemaUses(StoredSchema Schema, ImmutableList<(string Subject, int Version)> Users);
 
 /// <summary>One version of a subject, with its schema.</summary>
-/// <param name="Keys">Each spelling of its key in the log. Compaction compares bytes, so each needs its own tombstone.</param>
-/// <param name="UnknownFields">The fields of its record that only other registries know, as members of JSON.</param>
+/// <param name="Keys">
+/// Every encoding of this version's record key in the log. Compaction compares bytes, so each encoding needs its own tombstone.
+/// </param>
+/// <param name="UnknownFields">The record fields that only other registries understand, as JSON object members.</param>
 internal sealed record SubjectVersion(
     string Subject,
     int Version,
@@ -120,7 +122,9 @@ internal sealed record SubjectVersion(
     string UnknownFields
 )
 {
-    /// <summary>Whether another registry wrote the record. Ours always have a GUID, and never Confluent's timestamp.</summary>
+    /// <summary>
+    /// Whether another registry wrote the record. LogCluster records always have a GUID, and never Confluent's timestamp.
+    /// </summary>
     public bool IsTakenOver => !Schema.HasStoredGuid || UnknownFields.Contains("\"ts\":", StringComparison.Ordinal);
 }
 
