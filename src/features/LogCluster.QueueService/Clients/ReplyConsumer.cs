@@ -24,7 +24,9 @@ internal sealed class ReplyConsumer : ILinkReceiver
 
     private const string Prefix = PseudoQueue + ".";
 
-    /// <summary>The longest that a sender is blocked. It is well below the call timeout, after which the sender would continue.</summary>
+    /// <summary>
+    /// How long backpressure may block a sender before the slow consumer is disconnected. It must stay below the sender's call timeout.
+    /// </summary>
     private const int SlowMsMax = 5_000;
 
     private const int CheckIntervalMs = 100;

@@ -30,7 +30,10 @@ internal sealed class QueueLeader
     /// <summary>How long acknowledgements are batched into one write. Their channels retain them until then.</summary>
     private const int StoreDelayMs = 50;
 
-    /// <summary>The number of open messages that adds 1 ms to the write delay. Priority queues list them all in each write.</summary>
+    /// <summary>
+    /// The number of open messages per extra millisecond of state write delay. A priority queue's state lists every open message, so larger
+    /// states are written less often.
+    /// </summary>
     private const int ListedPerMs = 100;
 
     /// <summary>How long an auto-delete queue survives the loss of its last consumer's node, so that the consumer can reconnect.</summary>

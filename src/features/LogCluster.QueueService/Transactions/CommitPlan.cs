@@ -18,7 +18,7 @@ internal sealed class CommitPlan
     /// </summary>
     public Dictionary<TopicPartition, ParticipantWork> Participants { get; } = [];
 
-    /// <summary>The total size of the sends to each queue, by queue id.</summary>
+    /// <summary>The message count and body bytes to send, by queue id, for checking queue length limits.</summary>
     public Dictionary<Uuid, (long Count, long BodyBytes)> Totals { get; } = [];
 
     public bool IsEmpty => Writes.Count + Participants.Count == 0;

@@ -86,7 +86,9 @@ internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid
     /// <summary>A lazily computed hash of the canonical form, so that later lookups parse only the matching version.</summary>
     public string? MeaningHash { get; set; }
 
-    /// <summary>Returns the MD5 digest of a schema as a GUID. It only selects candidates, so collisions are harmless.</summary>
+    /// <summary>
+    /// Returns a schema's MD5 digest, used to find duplicates, derive its GUID, and prevent reuse of a retired id by another schema.
+    /// </summary>
     public static Guid DigestOf(SchemaSource source)
     {
         var md5 = new MD5Digest();

@@ -26,7 +26,10 @@ public sealed class AsyncSignal(TimeProvider time) : IOffsetWaiter
     /// <summary>Waits for a fixed time, which only <see cref="Close"/> cuts short.</summary>
     public ValueTask<WaitOutcome> DelayAsync(TimeSpan delay) => _monitor.WaitForAsync(long.MaxValue, delay);
 
-    /// <inheritdoc cref="OffsetMonitor.Register"/>
+    /// <summary>
+    /// Registers a waiter until <see cref="Version"/> exceeds <paramref name="seen"/> or the signal closes. Returns null if signalled
+    /// immediately. Disposing the registration cancels the wait, but a concurrent signal may still arrive.
+    /// </summary>
     public IDisposable? Register(long seen, IOffsetWaiter waiter) => _monitor.Register(seen + 1, waiter);
 
     void IOffsetWaiter.Signal(WaitOutcome outcome) => Set();

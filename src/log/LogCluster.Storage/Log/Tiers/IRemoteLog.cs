@@ -13,7 +13,7 @@ public interface IRemoteLog
     /// <summary>The log's remote size, upload backlog and current error.</summary>
     RemoteStatus Status { get; }
 
-    /// <summary>True if the last remote read failed recently.</summary>
+    /// <summary>Whether remote records are known to be lost, or the last remote read failed recently.</summary>
     bool IsUnreadable { get; }
 
     /// <summary>
