@@ -71,7 +71,9 @@ public sealed class RpcTable(Authorizer authorizer)
         if (call.Permission != RpcPermission.PerResource)
             return await RunAsync(incoming, carrier, context);
 
-        var (share, bytes) = (_userCalls.ShareOf(sender.Caller.Principal), CallBytes + (ParsedSizeFactor * carrier.RequestBytes));
+        // The schema registry limits its request bodies itself, and rejects the excess instead of queueing it.
+        var bodyBytes = call.Id is RpcId.CallRegistry or RpcId.DeleteFromRegistry ? 0 : carrier.RequestBytes;
+        var (share, bytes) = (_userCalls.ShareOf(sender.Caller.Principal), CallBytes + (ParsedSizeFactor * bodyBytes));
         await share.AcquireAsync(bytes);
         try
         {
