@@ -1,4 +1,3 @@
-using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
