@@ -14,7 +14,8 @@ namespace LogCluster.Backup.Restoring;
 /// <code>
 /// topic          records, settings, committed offsets, share group states, and the settings of those groups
 /// queue          its topics, delivery state and group settings; its virtual host; its messages in delay queues;
-///                the exchanges and bindings that lead to it, their alternate routes, its dead-letter route, and the policies of all of these
+///                the exchanges and bindings that lead to it, their alternate routes, its dead-letter route,
+///                and the policies of all of these
 /// virtual host   its name, permissions and limits; in a tenant or cluster restore also all exchanges, bindings and policies
 /// </code>
 /// A renamed queue is a copy, so it has no routes or policies. <see cref="SchemaRestore"/> selects the schemas, which are records.

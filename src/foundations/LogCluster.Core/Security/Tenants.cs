@@ -18,8 +18,8 @@ public static class Tenants
 }
 
 /// <summary>
-/// The LogCluster quota keys that limit the number of resources with a tenant's prefix, whoever creates them. Kafka reads these quotas but
-/// ignores them.
+/// The LogCluster quota keys that limit the number of resources with a tenant's prefix, for every creator. Kafka reads these quotas
+/// but ignores them.
 /// </summary>
 public static class LimitKeys
 {
