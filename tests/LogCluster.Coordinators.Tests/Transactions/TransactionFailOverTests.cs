@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;
@@ -10,7 +11,7 @@ namespace LogCluster.Coordinators.Tests.Transactions;
 /// <summary>Coordinators that take over, appends that fail, and records that cannot be read.</summary>
 public sealed class TransactionFailOverTests
 {
-    private readonly TransactionFixture _transactions = new() { MarksAtOnce = false };
+    private TransactionFixture _transactions = new() { MarksAtOnce = false };
 
     [Theory]
     [InlineData(true)]
@@ -161,6 +162,15 @@ public sealed class TransactionFailOverTests
     }
 
     [Fact]
+    public void The_injected_bug_that_forgets_the_replaced_epoch_is_caught()
+    {
+        _transactions = new(new TransactionSettings { Rules = new ForgetsReplacedEpoch() });
+        Assert.Throws<Xunit.Sdk.EqualException>(() =>
+            The_next_coordinator_accepts_a_retried_epoch_bump_until_another_producer_takes_over(2)
+        );
+    }
+
+    [Fact]
     public void A_producer_recovers_from_a_transaction_timeout_at_the_next_coordinator()
     {
         _transactions.MarksAtOnce = true;
@@ -169,5 +179,10 @@ public sealed class TransactionFailOverTests
         _transactions.Pass(2 * TimeoutMs);
         _transactions.FailOver();
         Assert.Equal(producer.ProducerEpoch + 1, _transactions.Init(producer).ProducerEpoch);
+    }
+
+    private sealed class ForgetsReplacedEpoch : TransactionRules
+    {
+        public override Transaction Stored(Transaction transaction) => transaction with { ReplacedEpoch = Transaction.NoEpoch };
     }
 }

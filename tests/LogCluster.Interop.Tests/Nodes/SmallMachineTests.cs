@@ -45,6 +45,7 @@ public sealed class SmallMachineTests
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task Small_requests_with_many_entries_take_turns_on_a_node_with_512_MB()
     {
         const int groupCount = 100_000;

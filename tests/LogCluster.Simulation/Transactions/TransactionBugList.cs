@@ -30,7 +30,6 @@ public static class TransactionBugList
         ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
         ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
         ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
-        ["loaded-replaced-epochs-differ"] = OfRules(new ForgetsReplacedEpoch()),
         ["last-epoch-exceeded"] = OfRules(new NeverExhausted()),
         ["next-coordinator-sends-no-markers"] = OfRules(new SendsMarkersOnce()),
         ["read-committed-reads-open-transactions"] = ClusterBug.OfRules(new ReadsToHighWatermark()),
@@ -156,10 +155,5 @@ public static class TransactionBugList
     private sealed class ExpiresPendingOffsets : GroupRules
     {
         public override bool MayExpireBeside(bool hasPending) => true;
-    }
-
-    private sealed class ForgetsReplacedEpoch : TransactionRules
-    {
-        public override Transaction Stored(Transaction transaction) => transaction with { ReplacedEpoch = Transaction.NoEpoch };
     }
 }
