@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -12,6 +11,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
@@ -273,11 +273,13 @@ public sealed class BrokerNode(
             replicas.Environment,
             settings,
             clusterId,
-            replicas.Groups,
-            replicas.Transactions,
+            replicas.Groups.Coordinator,
+            new(replicas.Transactions.Coordinator, replicas.Transactions.Verifier, replicas.Transactions.ProducerIds),
             quorum,
             metadata,
-            Authorizer
+            Authorizer,
+            _metrics?.Records,
+            _metrics?.Quotas
         );
         Modules.Install(replicas.Environment, services, replicas.Parts, OpenStore);
         var apis = new KafkaApis(runtime, settings, config, clusterId, replicas, quorum, services);

@@ -1,5 +1,4 @@
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
@@ -9,6 +8,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 

@@ -1,5 +1,5 @@
 using LogCluster.Broker.Modules;
-using LogCluster.Broker.Parts;
+using LogCluster.DeliveryEngine;
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Configs;
 using LogCluster.KafkaApi.Gateway;
@@ -15,6 +15,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 
@@ -53,7 +54,7 @@ internal sealed class KafkaApis(
                 services.Gate,
                 replicas.Live,
                 metrics,
-                replicas.Environment.Probe.Gateway
+                replicas.Environment.InjectedOr(GatewayFailpoints.None)
             )
         );
     }

@@ -1,6 +1,7 @@
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Modules;
-using LogCluster.Broker.Parts;
+using LogCluster.DeliveryEngine;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
 using LogCluster.Storage.Objects;
 

@@ -5,6 +5,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
@@ -53,10 +54,14 @@ internal sealed partial class NodeReplicas : IDisposable
             SetAside = LogOutdatedLogSetAside,
             DirectoryMissing = LogDirectoryMissing,
         };
-        Environment = new(self, config, Live, runtime, Partitions, Replication, probe, metrics, rules);
-        Groups = Parts.Add(new NodeGroups(Environment));
-        Transactions = Parts.Add(new NodeTransactions(Environment, Groups.Coordinator));
-        _maintenance = new(Environment, changed, Live);
+        Environment = new(self, config, Live, runtime, Partitions, Replication, metrics?.Meter, rules)
+        {
+            Injected = probe.ForModules,
+            CoordinatorLog = probe.CoordinatorLog,
+        };
+        Groups = Parts.Add(new NodeGroups(Environment, probe, metrics));
+        Transactions = Parts.Add(new NodeTransactions(Environment, Groups.Coordinator, probe, metrics));
+        _maintenance = new(Environment, changed, metrics);
     }
 
     public PartEnvironment Environment { get; }

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Parts;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;

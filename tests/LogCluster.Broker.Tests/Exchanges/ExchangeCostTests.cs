@@ -1,7 +1,7 @@
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.DeliveryEngine;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Records;
 using LogCluster.Records;

@@ -1,8 +1,8 @@
-using LogCluster.Broker.Modules;
-using LogCluster.Broker.Parts;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
+using LogCluster.SampleProtocol;
 
 namespace LogCluster.Broker.Tests.Protocols;
 

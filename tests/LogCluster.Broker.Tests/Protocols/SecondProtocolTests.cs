@@ -1,11 +1,12 @@
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.SampleProtocol;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Protocols;

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.DeliveryEngine;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;

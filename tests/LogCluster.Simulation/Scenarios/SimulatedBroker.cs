@@ -1,7 +1,7 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Parts;
 using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;

@@ -2,8 +2,6 @@ using System.Diagnostics.Metrics;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Buffers;
-using LogCluster.DeliveryEngine.Exchanges;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Gateway;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
@@ -175,10 +173,6 @@ public sealed class BrokerMetrics
         _endedTransactions.Add(count, new KeyValuePair<string, object?>("result", result.ToString()));
 
     internal void Observe(TransactionCoordinator transactions) => _transactions = new TransactionMetrics(_meter, transactions);
-
-    internal ExchangeMetrics Observe(ExchangeTable exchanges, int topicsMax) => new(_meter, exchanges, topicsMax);
-
-    internal QueueMetrics Observe(SharePartitionTable queues, int groupsMax) => new(_meter, queues, groupsMax);
 
     internal void Observe(GroupReports groups, int groupsMax) => _groups = new GroupMetrics(_meter, groups, groupsMax);
 

@@ -2,15 +2,16 @@ using LogCluster.Amqp;
 using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Management;
 using LogCluster.Amqp10;
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Rpc;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
@@ -238,8 +239,8 @@ internal sealed class AmqpPart(ModuleHost host, AmqpBudgets budgets, Installatio
             ShareStateTopic = queues.StateTopic,
             Writes = services.ProduceOver(host.OpenRouter("amqp-writes")),
             Budgets = budgets,
-            Metrics = node.Metrics is null ? null : new(node.Metrics.Meter),
-            Failpoints = node.Probe.Amqp,
+            Metrics = node.Meter is null ? null : new(node.Meter),
+            Failpoints = node.InjectedOr(AmqpFailpoints.None),
         };
     }
 }

@@ -1,11 +1,12 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Backup;
 using LogCluster.Backup.Runtime;
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
@@ -48,7 +49,7 @@ internal sealed class BackupModule : INodeModule
             ShareStateTopic = queues.StateTopic,
             RequireRegistry = () => host.Parts.Require<SchemaRegistryPart>().Built,
             RequireQueueService = host.Parts.Require<AmqpPart>().Require,
-            Failpoints = node.Probe.Backup,
+            Failpoints = node.InjectedOr(BackupFailpoints.None),
             Repositories = host.Own(new RepositoryCache(host.OpenStore, node.Runtime.Time, host.Stopping)),
             Memory = memory,
             StatePools = [host.Budgets.Groups, host.Parts.Require<AmqpPart>().Budgets.AmqpObjects],
@@ -73,13 +74,13 @@ internal sealed class BackupPart(PartEnvironment node, Lazy<BackupService> backu
     {
         UsesThreadPool = SynchronizationContext.Current is null;
         _isStarted = true;
-        node.Metrics?.Meter.CreateObservableGauge(
+        node.Meter?.CreateObservableGauge(
             "logcluster.backup.age",
             () => Measure(ageMs => ageMs),
             "s",
             "Age of the latest complete restore point. Only the backup coordinator reports this metric."
         );
-        node.Metrics?.Meter.CreateObservableGauge(
+        node.Meter?.CreateObservableGauge(
             "logcluster.backup.lag.limit",
             () => Measure(_ => node.Live.Current.BackupLagMs),
             "s",
@@ -133,7 +134,7 @@ internal sealed class BackupPart(PartEnvironment node, Lazy<BackupService> backu
     }
 
     private void AddGauge(string name, Func<BackupService, long?> read, string description) =>
-        node.Metrics?.Meter.CreateObservableGauge(
+        node.Meter?.CreateObservableGauge(
             $"logcluster.{name}",
             IEnumerable<Measurement<long>> () => backup is { IsValueCreated: true } && read(backup.Value) is { } value ? [new(value)] : [],
             description: description

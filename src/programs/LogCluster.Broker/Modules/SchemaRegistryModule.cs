@@ -1,9 +1,9 @@
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Records;
 using LogCluster.Node.Rpc;
 using LogCluster.Node.Runtime;
@@ -66,9 +66,9 @@ internal sealed class SchemaRegistryModule : INodeModule
         )
         {
             Memory = memory,
-            Failpoints = node.Probe.Registry,
+            Failpoints = node.InjectedOr(RegistryFailpoints.None),
         };
-        return new(context, node.Metrics?.Meter);
+        return new(context, node.Meter);
     }
 }
 

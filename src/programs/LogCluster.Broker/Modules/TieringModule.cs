@@ -1,4 +1,3 @@
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
@@ -6,6 +5,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
@@ -98,14 +98,14 @@ internal sealed class TieringPart : INodePart, IDisposable
         var logger = runtime.Logging.Of(LogArea.Storage);
         _identity = new(_node.Self, _bucket, catalog, services.Controller, _node.Live, runtime);
         _manager = new(
-            new(_node.Self, _bucket, _identity, catalog, _cache, _node.Probe.Tiering, runtime.Time, logger),
+            new(_node.Self, _bucket, _identity, catalog, _cache, _node.InjectedOr(TieringRules.Default), runtime.Time, logger),
             _node.Partitions,
             services.Metadata,
             router,
             _node.Live,
             runtime
         );
-        _bucket.Metrics = _node.Metrics is null ? null : new(_node.Metrics.Meter, () => _manager.Led, () => Problem is not null);
+        _bucket.Metrics = _node.Meter is null ? null : new(_node.Meter, () => _manager.Led, () => Problem is not null);
     }
 
     /// <inheritdoc cref="RemoteLogManager.Problem"/>

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Metrics;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
@@ -8,6 +9,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
@@ -16,18 +18,19 @@ namespace LogCluster.Broker.Parts;
 internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
 {
     private readonly PartEnvironment _node;
+    private readonly BrokerMetrics? _metrics;
     private readonly ILogger _logger;
     private readonly CoordinatorLeadership _leadership;
     private MetadataImage _applied = MetadataImage.Empty;
 
-    public NodeGroups(PartEnvironment node)
+    public NodeGroups(PartEnvironment node, NodeProbe probe, BrokerMetrics? metrics)
         : base(SystemTopic.Offsets, node.Self, node.Replication, node.Runtime)
     {
-        (_node, _logger) = (node, node.Runtime.Logging.Of(LogArea.Groups));
-        var settings = node.Probe.Groups(GroupSettings.From(node.Config));
+        (_node, _metrics, _logger) = (node, metrics, node.Runtime.Logging.Of(LogArea.Groups));
+        var settings = probe.Groups(GroupSettings.From(node.Config));
         Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
         Monitor = new(Coordinator, node.Config.DiagnosisWindowMs, node.Config.MetricsGroupsMax, node.Runtime.Time);
-        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, node.Runtime.Time);
+        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.CoordinatorLog, node.Runtime.Time);
     }
 
     public GroupCoordinator Coordinator { get; }
@@ -61,7 +64,7 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     {
         _logger.Report(rebalance);
         Monitor.OnRebalanced(rebalance.GroupId);
-        _node.Metrics?.Rebalanced(rebalance);
+        _metrics?.Rebalanced(rebalance);
     }
 
     public void OnWaiting(GroupWait wait)

@@ -1,7 +1,8 @@
+using LogCluster.Broker.Metrics;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
-using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker.Parts;
 
@@ -13,19 +14,19 @@ internal sealed class NodeMaintenance : IDisposable
     private readonly LogCleaner _cleaner;
     private readonly LogScrubber _scrubber;
 
-    public NodeMaintenance(PartEnvironment node, ChangedPartitions changed, LiveConfig live)
+    public NodeMaintenance(PartEnvironment node, ChangedPartitions changed, BrokerMetrics? metrics)
     {
         _loops = node.Runtime.Loops;
         var removals = new RemovalReports(
             node.Runtime.Time,
             node.Runtime.Logging.Of(LogArea.Storage),
-            node.Metrics?.Meter,
+            node.Meter,
             node.Config.MetricsTopicsMax
         );
         _maintenance = new LogMaintenance(node.Partitions, changed, node.Partitions.Directories, removals, node.Config, node.Runtime);
-        _cleaner = new LogCleaner(node.Partitions, live, node.Runtime);
-        _scrubber = new LogScrubber(node.Partitions, live, node.Runtime);
-        node.Metrics?.Observe(_cleaner);
+        _cleaner = new LogCleaner(node.Partitions, node.Live, node.Runtime);
+        _scrubber = new LogScrubber(node.Partitions, node.Live, node.Runtime);
+        metrics?.Observe(_cleaner);
     }
 
     public void Start()

@@ -77,4 +77,7 @@ internal sealed record NodeProbe
 
     /// <summary>Injects bugs into backups.</summary>
     public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
+
+    /// <summary>The values that modules look up by type.</summary>
+    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, Registry, Tiering, Backup];
 }

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Metrics;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
@@ -6,6 +7,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Transactions;
 using Microsoft.Extensions.Logging;
 
@@ -19,26 +21,26 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     /// </summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
-    private readonly PartEnvironment _node;
+    private readonly BrokerMetrics? _metrics;
     private readonly ILogger _logger;
     private readonly LeaderRouter _markerRouter;
     private readonly LeaderRouter _verificationRouter;
     private readonly CoordinatorLeadership _leadership;
 
-    public NodeTransactions(PartEnvironment node, GroupCoordinator groups)
+    public NodeTransactions(PartEnvironment node, GroupCoordinator groups, NodeProbe probe, BrokerMetrics? metrics)
         : base(SystemTopic.Transactions, node.Self, node.Replication, node.Runtime)
     {
         var runtime = node.Runtime;
-        (_node, _logger) = (node, runtime.Logging.Of(LogArea.Transactions));
+        (_metrics, _logger) = (metrics, runtime.Logging.Of(LogArea.Transactions));
         _markerRouter = new LeaderRouter(node.Self, "markers", RequestTimeout, node.Replication, runtime);
         _verificationRouter = new LeaderRouter(node.Self, "transactions", RequestTimeout, node.Replication, runtime);
         ProducerIds = new ProducerIdPool(node.Self, node.Replication, runtime);
         Markers = new MarkerWriter(node.Partitions, groups);
-        var sender = node.Probe.Markers(new MarkerSender(Markers, _markerRouter, runtime.Failures));
-        var settings = node.Probe.Transactions(TransactionSettings.From(node.Config));
+        var sender = probe.Markers(new MarkerSender(Markers, _markerRouter, runtime.Failures));
+        var settings = probe.Transactions(TransactionSettings.From(node.Config));
         Coordinator = new TransactionCoordinator(settings, this, sender, runtime.Time);
         Verifier = new PartitionVerifier(Coordinator, _verificationRouter, runtime.Time);
-        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
+        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.CoordinatorLog, runtime.Time);
     }
 
     public TransactionCoordinator Coordinator { get; }
@@ -69,7 +71,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     {
         if (result == TransactionResult.TimedOut)
             _logger.LogTransactionTimedOut(Excerpt.Of(transactionalId), new Duration(duration), partitionCount);
-        _node.Metrics?.Ended(result);
+        _metrics?.Ended(result);
     }
 
     public override void OnMoved(PartitionList partitions) => _logger.LogTransactionsMoved(partitions);

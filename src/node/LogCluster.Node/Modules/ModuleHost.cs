@@ -1,4 +1,3 @@
-using LogCluster.Broker.Parts;
 using LogCluster.Networking;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
@@ -8,14 +7,14 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Storage.Objects;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.Node.Modules;
 
 /// <summary>
 /// Gives one module access to the node's services, and owns that module's listeners and connections. It starts after the module's
 /// components and stops before them, so that they outlive its listeners and connections. <see cref="Own"/> and <see cref="OpenRouter"/> are
 /// thread-safe; register everything else during <see cref="INodeModule.Install"/>.
 /// </summary>
-internal sealed class ModuleHost(PartEnvironment node, NodeServices services, NodeParts parts, Func<BucketAddress, IObjectStore> openStore)
+public sealed class ModuleHost(PartEnvironment node, NodeServices services, NodeParts parts, Func<BucketAddress, IObjectStore> openStore)
     : INodePart,
         IDisposable
 {

@@ -1,4 +1,3 @@
-using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
@@ -6,15 +5,16 @@ using LogCluster.DeliveryEngine.Routing;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Records;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.DeliveryEngine;
 
 /// <summary>The module for exchanges: topics that route, delay and deduplicate their messages.</summary>
-internal sealed class ExchangeModule : INodeModule, IRecordRules
+public sealed class ExchangeModule : INodeModule, IRecordRules
 {
     public void Install(ModuleHost host)
     {
@@ -30,7 +30,7 @@ internal sealed class ExchangeModule : INodeModule, IRecordRules
 }
 
 /// <summary>The exchanges of a node, wired to its metadata and to the leaders of their targets.</summary>
-internal sealed class ExchangePart : INodePart, IForwardingBacklog
+public sealed class ExchangePart : INodePart, IForwardingBacklog
 {
     public ExchangePart(ModuleHost host, MemoryBudget memory)
     {
@@ -44,11 +44,11 @@ internal sealed class ExchangePart : INodePart, IForwardingBacklog
             Producer,
             new(node.Partitions, router),
             memory,
-            node.Probe.Exchanges
+            node.InjectedOr(ExchangeRules.Default)
         );
         Services = services;
         Led = new(node.Self, node.Partitions, services);
-        services.Metrics = node.Metrics?.Observe(Led, node.Config.MetricsTopicsMax);
+        services.Metrics = node.Meter is null ? null : new(node.Meter, Led, node.Config.MetricsTopicsMax);
     }
 
     public InternalProducer Producer { get; }

@@ -2,13 +2,13 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 
-namespace LogCluster.Broker.Parts;
+namespace LogCluster.Node.Modules;
 
 /// <summary>
 /// The components of a node in dependency order. They start in that order, and stop in reverse order. All components are added before
 /// the first metadata image; afterwards the list is immutable.
 /// </summary>
-internal sealed class NodeParts : INodePart, IDisposable
+public sealed class NodeParts : INodePart, IDisposable
 {
     private readonly List<INodePart> _parts = [];
 

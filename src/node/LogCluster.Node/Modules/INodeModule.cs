@@ -3,13 +3,13 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.Node.Modules;
 
 /// <summary>
 /// Wires one feature into a node (decision 0041). A module is immutable, and several nodes may share it; its running state belongs to the
 /// parts that it installs. A node calls the methods in the order of their declaration.
 /// </summary>
-internal interface INodeModule
+public interface INodeModule
 {
     /// <summary>The ports that the feature can open.</summary>
     IReadOnlyList<ListenerKind> Listeners => [];

@@ -1,4 +1,3 @@
-using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
@@ -11,14 +10,15 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using Microsoft.Extensions.Logging;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.DeliveryEngine;
 
 /// <summary>The module for share groups (KIP-932), on which all queues are built.</summary>
-internal sealed class ShareGroupModule : INodeModule
+public sealed class ShareGroupModule : INodeModule
 {
     public void Install(ModuleHost host)
     {
@@ -37,7 +37,7 @@ internal sealed class ShareGroupModule : INodeModule
 }
 
 /// <summary>Hosts a node's share coordinator, and the share partitions of the partitions that the node leads.</summary>
-internal sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePart
+public sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePart
 {
     private readonly PartEnvironment _node;
     private readonly ILogger _logger;
@@ -70,16 +70,16 @@ internal sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodeP
             router,
             shared.Topics,
             memory,
-            node.Probe.Queues
+            node.InjectedOr(QueueRules.Default)
         );
         var queues = new SharePartitionTable(node.Partitions, services);
-        services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
+        services.Metrics = node.Meter is null ? null : new(node.Meter, queues, node.Config.MetricsGroupsMax);
         Engine = new(services, coordinator, queues);
         Sessions = new(shared.Records, queues, shared.Metadata, node.Live);
         StateTopic = shared.TopicOf(SystemTopic.ShareState, _logger.LogShareTopicMissing);
         _starter = new(coordinator, queues, services);
         coordinator.Observer.Register(_starter);
-        _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
+        _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.CoordinatorLog, runtime.Time);
     }
 
     public Queueing Engine { get; }

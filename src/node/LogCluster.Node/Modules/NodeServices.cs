@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
@@ -14,13 +15,13 @@ using LogCluster.Node.Rpc;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 
-namespace LogCluster.Broker.Parts;
+namespace LogCluster.Node.Modules;
 
 /// <summary>
 /// The startup stage that creates the protocol-independent client services. Modules and the Kafka API pass them to their
 /// handlers. All services are thread-safe.
 /// </summary>
-internal sealed class NodeServices
+public sealed class NodeServices
 {
     private readonly TopicCreator _creator;
     private readonly NodeConfig _config;
@@ -29,15 +30,17 @@ internal sealed class NodeServices
         PartEnvironment node,
         NodeSettings settings,
         string clusterId,
-        NodeGroups groups,
-        NodeTransactions transactions,
+        GroupCoordinator groups,
+        TransactionServices transactions,
         MetadataQuorum quorum,
         MetadataCache metadata,
-        Authorizer authorizer
+        Authorizer authorizer,
+        RecordMetrics? recordMetrics,
+        QuotaMetrics? quotaMetrics
     )
     {
-        var (runtime, config, metrics) = (node.Runtime, node.Config, node.Metrics);
-        (_config, Settings, ClusterId, Groups, Transactions) = (config, settings, clusterId, groups.Coordinator, transactions);
+        var (runtime, config) = (node.Runtime, node.Config);
+        (_config, Settings, ClusterId, Groups, Transactions) = (config, settings, clusterId, groups, transactions);
         (BrokerCalls, ControllerCalls) = (new(authorizer), new(authorizer));
         LocalController = quorum.LocalClient();
         Metadata = metadata;
@@ -50,9 +53,9 @@ internal sealed class NodeServices
         TransactionTopic = TopicOf(SystemTopic.Transactions, runtime.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
 
         Partitions = new(settings.Self, node.Partitions, metadata);
-        Quotas = new(metadata, node.Live, authorizer, runtime.Time, metrics?.Quotas);
+        Quotas = new(metadata, node.Live, authorizer, runtime.Time, quotaMetrics);
         Traffic = new(runtime.Time);
-        var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time)
+        var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, recordMetrics, runtime.Budgets.Waiting, runtime.Time)
         {
             Failpoints = runtime.Failpoints,
         };
@@ -75,7 +78,7 @@ internal sealed class NodeServices
 
     public GroupCoordinator Groups { get; }
 
-    public NodeTransactions Transactions { get; }
+    public TransactionServices Transactions { get; }
 
     /// <summary>The handler table for internal RPC calls on the broker listeners.</summary>
     public RpcTable BrokerCalls { get; }
@@ -140,3 +143,6 @@ internal sealed class NodeServices
     /// <summary>Creates a router for authorized writes to any partition leader, over the connections of <c>router</c>.</summary>
     public ProduceRouter ProduceOver(LeaderRouter router) => new(Records, Produce, router);
 }
+
+/// <summary>The transaction components of a node that services and modules use. Thread-safe.</summary>
+public sealed record TransactionServices(TransactionCoordinator Coordinator, PartitionVerifier Verifier, ProducerIdPool ProducerIds);

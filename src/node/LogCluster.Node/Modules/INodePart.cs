@@ -1,4 +1,4 @@
-using LogCluster.Broker.Metrics;
+using System.Diagnostics.Metrics;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -7,14 +7,15 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Replication;
 
-namespace LogCluster.Broker.Parts;
+namespace LogCluster.Node.Modules;
 
 /// <summary>
 /// The lifecycle of a node component that works on partitions, such as a coordinator. <c>NodeReplicas</c> owns all components, and
 /// calls these methods in the order of their declaration. After a failed startup, it also stops components that never started.
 /// </summary>
-internal interface INodePart
+public interface INodePart
 {
     /// <summary>
     /// Applies a new metadata image, after the partitions have applied it. Called by the metadata loader, even before <c>Start</c>.
@@ -54,15 +55,24 @@ internal interface INodePart
 }
 
 /// <summary>The shared dependencies that each node component receives.</summary>
-/// <param name="Metrics">The node's metrics; null if they are disabled.</param>
-internal sealed record PartEnvironment(
+/// <param name="Meter">The node's meter; null if metrics are disabled.</param>
+public sealed record PartEnvironment(
     NodeId Self,
     NodeConfig Config,
     LiveConfig Live,
     NodeRuntime Runtime,
     PartitionTable Partitions,
     NodeReplication Replication,
-    NodeProbe Probe,
-    BrokerMetrics? Metrics,
+    Meter? Meter,
     ExtensionPoint<IRecordRules> RecordRules
-);
+)
+{
+    /// <summary>The failpoints and safety rules that tests have substituted, at most one of each type.</summary>
+    public IReadOnlyList<object> Injected { private get; init; } = [];
+
+    /// <summary>Wraps the log that a coordinator writes to. Only tests change it.</summary>
+    public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
+
+    /// <summary>Returns the failpoints or safety rules that a test has injected, or else the production value.</summary>
+    public T InjectedOr<T>(T production) => Injected.OfType<T>().FirstOrDefault(production);
+}

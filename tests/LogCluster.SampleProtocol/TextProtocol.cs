@@ -1,7 +1,5 @@
 using System.Buffers.Binary;
 using System.Text;
-using LogCluster.Broker.Parts;
-using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
@@ -9,15 +7,17 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Records;
+using LogCluster.Records.Building;
 
-namespace LogCluster.Broker.Tests.Protocols;
+namespace LogCluster.SampleProtocol;
 
 /// <summary>
 /// A second protocol that checks nothing itself. A frame is a line of text, such as "put orders hello". The reply is an error code, or
 /// "None" and what was read.
 /// </summary>
-internal sealed class TextProtocol(NodeServices node, ShareSessions queues, TimeProvider time) : ISessionProtocol
+public sealed class TextProtocol(NodeServices node, ShareSessions queues, TimeProvider time) : ISessionProtocol
 {
     public Framing Framing { get; } = new TextFraming();
 
@@ -71,7 +71,9 @@ internal sealed class TextSession(NodeServices node, ShareSessions queues, TimeP
 
     private async Task<string> PutAsync(Client client, string topic, string value)
     {
-        var bytes = Batches.Of(value);
+        using var builder = new RecordBatchBuilder();
+        builder.Append(time.WallClockMs(), key: default, Encoding.UTF8.GetBytes(value));
+        var bytes = builder.Build();
         var batch = new ProducedBatch(TopicKey.Named(topic), partition: 0, new RecordData(bytes));
         var call = new ProduceCall([batch], Acks: -1, TransactionalId: null, Version: 12, bytes.Length);
         await node.Produce.AppendAsync(client, call);
@@ -102,7 +104,7 @@ internal sealed class TextSession(NodeServices node, ShareSessions queues, TimeP
 }
 
 /// <summary>Shaped like the framing of AMQP: a type, a size, the payload, and a byte that ends the frame.</summary>
-internal sealed class TextFraming : Framing
+public sealed class TextFraming : Framing
 {
     private const byte Type = 1;
     private const byte End = 0xCE;

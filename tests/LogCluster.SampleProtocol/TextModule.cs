@@ -1,10 +1,11 @@
-using LogCluster.Broker.Modules;
+using LogCluster.DeliveryEngine;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
 
-namespace LogCluster.Broker.Tests.Protocols;
+namespace LogCluster.SampleProtocol;
 
 /// <summary>All the wiring of <see cref="TextProtocol"/>. CONTRIBUTING.md uses it as its example.</summary>
-internal sealed class TextModule : INodeModule
+public sealed class TextModule : INodeModule
 {
     public static ListenerKind Listener { get; } = new("text.listeners", DefaultPort: 7070, "Text clients");
 
