@@ -156,6 +156,14 @@ public sealed partial class Connection : IDisposable
         return outcome;
     }
 
+    /// <inheritdoc cref="IConnectionGuard.VerifySignatureAsync"/>
+    public async ValueTask<LoginOutcome> VerifySignatureAsync(string accessKey, Func<string, bool> isSignedWith)
+    {
+        var outcome = Guard is null ? LoginOutcome.NotRequired : await Guard.VerifySignatureAsync(accessKey, isSignedWith);
+        Caller = Guard?.Caller ?? Caller;
+        return outcome;
+    }
+
     /// <summary>Switches the framing from the next frame on. Call it from <see cref="IFrameSession.ReceiveAsync"/>.</summary>
     public void UseFraming(Framing framing) => _channel.UseFraming(framing);
 
@@ -300,7 +308,7 @@ public sealed partial class Connection : IDisposable
     {
         _channel.UseFraming(protocol.Framing);
         if (Guard is not null)
-            await Guard.OpenAsync();
+            await Guard.OpenAsync(protocol.LoginFrameBytes);
         Caller = Guard?.Caller ?? Caller;
         var session = protocol.Open(this);
         try

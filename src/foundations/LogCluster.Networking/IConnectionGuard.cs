@@ -21,7 +21,8 @@ public interface IConnectionGuard
     /// <summary>
     /// Prepares the connection before its first frame, including any TLS handshake. Throws <see cref="IOException"/> to end the connection.
     /// </summary>
-    Task OpenAsync();
+    /// <param name="frameBytesMin">Raises the frame size limit before authentication; 0 retains the listener's limit.</param>
+    Task OpenAsync(int frameBytesMin = 0);
 
     /// <summary>
     /// Inspects a frame before the protocol handles it. Returns a reply to intercept the frame, or null to allow it. Never disposes the
@@ -37,6 +38,10 @@ public interface IConnectionGuard
     /// </summary>
     /// <param name="secret">A password or an OAuth token.</param>
     Task<LoginOutcome> LogInAsync(string user, string secret);
+
+    /// <summary>Verifies a signed request. The first call authenticates the connection, and later calls must use the same key.</summary>
+    /// <param name="isSignedWith">Returns whether the request's signature was computed with a secret.</param>
+    ValueTask<LoginOutcome> VerifySignatureAsync(string accessKey, Func<string, bool> isSignedWith);
 }
 
 /// <summary>The result of authenticating with a user name and a secret.</summary>

@@ -10,6 +10,9 @@ public interface ISessionProtocol
 {
     Framing Framing { get; }
 
+    /// <summary>The frame size to allow before authentication, if any request can carry the credentials; otherwise 0.</summary>
+    int LoginFrameBytes => 0;
+
     /// <summary>Whether a peer may send this frame before <see cref="Connection.LogInAsync"/> has admitted it.</summary>
     bool PrecedesLogin(PooledBuffer frame);
 

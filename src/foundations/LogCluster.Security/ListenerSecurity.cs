@@ -60,9 +60,9 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             return _endReason;
         }
 
-        public async Task OpenAsync()
+        public async Task OpenAsync(int frameBytesMin)
         {
-            channel.Restrict(listener.BeforeLogin);
+            channel.Restrict(listener.BeforeLogin with { BytesMax = Math.Max(listener.BeforeLogin.BytesMax, frameBytesMin) });
             if (listener.Tls is not { } tls)
                 return;
             try
@@ -96,14 +96,21 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             return reply;
         }
 
-        public async Task<LoginOutcome> LogInAsync(string user, string secret)
+        public Task<LoginOutcome> LogInAsync(string user, string secret) => LogInAsync(session => session.LogInAsync(user, secret));
+
+        public ValueTask<LoginOutcome> VerifySignatureAsync(string accessKey, Func<string, bool> isSignedWith) =>
+            _endReason is not null ? new(LoginOutcome.Refused)
+            : _session?.IsSignedByUser(accessKey, isSignedWith) == true ? new(LoginOutcome.Admitted)
+            : new(LogInAsync(session => session.LogInAsync(accessKey, isSignedWith)));
+
+        private async Task<LoginOutcome> LogInAsync(Func<SaslSession, Task<LoginOutcome>> logIn)
         {
             if (_session is null)
                 return LoginOutcome.NotRequired;
             if (_session.Refusal is not null)
                 return LoginOutcome.Refused;
             _hasSessionProtocol = true;
-            var outcome = await _session.LogInAsync(user, secret);
+            var outcome = await logIn(_session);
             if (outcome == LoginOutcome.Admitted)
                 Admit(_session.Identity!);
             else

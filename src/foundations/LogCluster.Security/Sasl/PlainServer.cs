@@ -17,6 +17,7 @@ public sealed class PlainServer
     public const string ScramUsersOption = "scramUsers";
 
     private readonly Func<string, string, Task<Identity>>? _others;
+    private readonly Dictionary<string, string> _passwords;
 
     /// <summary>
     /// The password digests by user name. Digests have one length, so the time of a comparison tells nothing about a password
@@ -26,10 +27,11 @@ public sealed class PlainServer
 
     public PlainServer(SecuritySettings settings, Func<string, string, Task<Identity>>? identifyScramUser = null)
     {
-        _digests = JaasOptions
+        _passwords = JaasOptions
             .Of(settings)
             .Where(option => option.Key.StartsWith(JaasOptions.UserPrefix, StringComparison.Ordinal))
-            .ToDictionary(option => option.Key[JaasOptions.UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
+            .ToDictionary(option => option.Key[JaasOptions.UserPrefix.Length..], option => option.Value, StringComparer.Ordinal);
+        _digests = _passwords.ToDictionary(user => user.Key, user => DigestOf(user.Value), StringComparer.Ordinal);
         _others = JaasOptions.Of(settings).GetValueOrDefault(ScramUsersOption) == "true" ? identifyScramUser : null;
         if (_digests.Count == 0 && _others is null)
             throw new InvalidDataException(
@@ -38,6 +40,8 @@ public sealed class PlainServer
     }
 
     public bool Knows(string user) => _digests.ContainsKey(user);
+
+    internal string? PasswordOf(string user) => _passwords.GetValueOrDefault(user);
 
     public bool Accepts(string user, string password) =>
         CryptographicOperations.FixedTimeEquals(DigestOf(password), _digests.GetValueOrDefault(user, new byte[SHA256.HashSizeInBytes]))

@@ -10,6 +10,7 @@ public sealed class SaslServer
     private const string Key = "sasl.enabled.mechanisms";
 
     private readonly List<ScramServer> _scram = [];
+    private readonly IScramAccounts _accounts;
     private PlainServer? _plain;
 
     /// <summary>
@@ -18,6 +19,7 @@ public sealed class SaslServer
     public SaslServer(SecuritySettings settings, IScramAccounts accounts, TimeProvider time)
     {
         OpenSsl.Require();
+        _accounts = accounts;
         Offers = [.. settings.List(Key).DefaultIfEmpty("nothing").Select(name => Add(name, settings.OfMechanism(name), accounts, time))];
     }
 
@@ -62,6 +64,15 @@ public sealed class SaslServer
 
         throw SaslNames.WrongPassword(user, Knows(user));
     }
+
+    /// <summary>
+    /// Finds the secret that verifies signatures: a PLAIN user's password or a delegation token. SCRAM credentials contain no secret.
+    /// </summary>
+    internal (string Secret, Identity Owner)? FindAccessKey(string id) =>
+        _plain?.PasswordOf(id) is { } password ? (password, new(Principal.User(id)))
+        : HasScram && _accounts.FindToken(id) is var (secret, owner)
+            ? (secret, owner with { IsDeleted = () => _accounts.FindToken(id) is null })
+        : null;
 
     private TimeSpan SessionMaxOf(string mechanism) => Offers.First(offer => offer.Name == mechanism).SessionMax;
 

@@ -25,6 +25,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
     private int _versionRequests;
     private long _startedAt;
     private TimeSpan? _lifetime;
+    private (string Id, string Secret)? _accessKey;
 
     /// <summary>The user that has authenticated; null before the first authentication.</summary>
     public Identity? Identity { get; private set; }
@@ -62,12 +63,30 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
     public bool HasExpired => time.GetElapsedTime(_startedAt) >= _lifetime;
 
     /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
-    public async Task<LoginOutcome> LogInAsync(string user, string secret)
+    public Task<LoginOutcome> LogInAsync(string user, string secret) => LogInAsync(user, () => server.IdentifyAsync(user, secret));
+
+    /// <summary>Authenticates the first signed request. Every later request is verified too, so no re-authentication is due.</summary>
+    public Task<LoginOutcome> LogInAsync(string accessKey, Func<string, bool> isSignedWith) => LogInAsync(accessKey, () =>
+        {
+            if (_accessKey is not null)
+                throw new LoginException("A request has a wrong signature, or another access key than its connection.");
+            var found = server.FindAccessKey(accessKey);
+            if (!isSignedWith(found?.Secret ?? "") || found is not ({ Length: > 0 } secret, var owner))
+                throw SaslNames.WrongPassword(accessKey, isKnown: found is not null);
+            _accessKey = (accessKey, secret);
+            return Task.FromResult((owner, TimeSpan.Zero));
+        });
+
+    /// <summary>Returns whether a request is signed with the access key that authenticated this session.</summary>
+    public bool IsSignedByUser(string accessKey, Func<string, bool> isSignedWith) =>
+        Refusal is null && !HasExpired && _accessKey is var (id, secret) && id == accessKey && isSignedWith(secret);
+
+    private async Task<LoginOutcome> LogInAsync(string user, Func<Task<(Identity Identity, TimeSpan SessionMax)>> identify)
     {
         Invariant.Check(Refusal is null);
         try
         {
-            var (identity, sessionMax) = await server.IdentifyAsync(user, secret);
+            var (identity, sessionMax) = await identify();
             if (identity.ExpiresAt is null && !await guesses.TryWaitAsync(host, user, isWrong: false))
                 return Withhold(user);
             Begin(identity, sessionMax);

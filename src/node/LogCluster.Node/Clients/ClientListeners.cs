@@ -46,6 +46,8 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
     {
         public Framing Framing => protocol.Framing;
 
+        public int LoginFrameBytes => protocol.LoginFrameBytes;
+
         public bool PrecedesLogin(PooledBuffer frame) => protocol.PrecedesLogin(frame);
 
         public IFrameSession Open(Connection connection) =>
