@@ -11,9 +11,9 @@ public sealed class MessageSelector
 
     private readonly Expression _root;
 
-    private MessageSelector(string text)
+    private MessageSelector(string text, SelectorDialect dialect)
     {
-        var parser = new SelectorParser(text);
+        var parser = new SelectorParser(text, dialect);
         (Text, _root) = (text, parser.Parse());
         EstimatedSteps = (text.Length / 4) + parser.Patterns.Sum(pattern => pattern.SearchStepsOf(TypicalValueLength));
     }
@@ -33,7 +33,8 @@ public sealed class MessageSelector
 
     /// <summary>Parses a selector, and returns null if it is blank.</summary>
     /// <exception cref="FormatException">The selector is invalid. The message gives the position, counted from 1.</exception>
-    public static MessageSelector? Parse(string? text) => string.IsNullOrWhiteSpace(text) ? null : new(text);
+    public static MessageSelector? Parse(string? text, SelectorDialect dialect = SelectorDialect.Jms) =>
+        string.IsNullOrWhiteSpace(text) ? null : new(text, dialect);
 
     /// <summary>Evaluates the selector. The result is meaningless if <see cref="SelectorInput.IsExceeded"/> is then set.</summary>
     public bool Matches(SelectorInput message)
@@ -41,6 +42,15 @@ public sealed class MessageSelector
         message.Steps = Text.Length / 4;
         return _root.Evaluate(message) is true;
     }
+}
+
+/// <summary>The variant of SQL92 that a selector uses.</summary>
+public enum SelectorDialect
+{
+    Jms,
+
+    /// <summary>Compares text with numbers and booleans. It adds CONTAINS, STARTSWITH and ENDSWITH, and lacks LIKE and arithmetic.</summary>
+    RocketMq,
 }
 
 /// <summary>The header fields and properties of one message. Several selectors can share its decoded values. Not thread-safe.</summary>

@@ -1,8 +1,12 @@
+using System.Globalization;
+
 namespace LogCluster.Rules.Selectors;
 
 /// <summary>Implements the operators of selectors, with Java's numeric promotion. Null is the unknown value.</summary>
 internal static class SelectorOperators
 {
+    private const int NumberLengthMax = 64;
+
     private static readonly object True = true;
     private static readonly object False = false;
 
@@ -56,6 +60,19 @@ internal static class SelectorOperators
             ('/' or '%', long, 0L) or ('/' or '%', long.MinValue, -1L) => null,
             (_, long a, long b) => (object)Apply(symbol, a, b),
             _ => (RealOf(left), RealOf(right)) is ({ } a, { } b) ? Apply(symbol, a, b) : null,
+        };
+
+    /// <summary>Converts text to the type of a number or boolean that it is compared with. Other text is unknown as a number.</summary>
+    public static object? ConvertText(object? value, object? like) =>
+        (value, like) switch
+        {
+            (string text, bool) => Box(text.Equals("true", StringComparison.OrdinalIgnoreCase)),
+            (string { Length: > NumberLengthMax }, long or double) => null,
+            (string text, long or double) when long.TryParse(text, CultureInfo.InvariantCulture, out var whole) => whole,
+            (string text, long or double) => double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var real)
+                ? real
+                : null,
+            _ => value,
         };
 
     private static double? RealOf(object? value) => value as long? ?? value as double?;

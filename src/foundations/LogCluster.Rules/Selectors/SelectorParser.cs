@@ -14,7 +14,7 @@ namespace LogCluster.Rules.Selectors;
 /// operand    = (+ | -) operand | "(" or ")" | literal | identifier
 /// </code>
 /// </summary>
-internal sealed class SelectorParser(string text)
+internal sealed class SelectorParser(string text, SelectorDialect dialect)
 {
     private const int DepthMax = 100;
 
@@ -38,7 +38,12 @@ internal sealed class SelectorParser(string text)
 
     private static Expression Constant(ValueKind kind, object? value) => new(kind, _ => value) { Constant = value };
 
-    private static Expression Comparison(string symbol, Expression left, Expression right) =>
+    private bool? Compare(string symbol, object? left, object? right) =>
+        dialect == SelectorDialect.RocketMq
+            ? SelectorOperators.Compare(symbol, ConvertText(left, like: right), ConvertText(right, like: left))
+            : SelectorOperators.Compare(symbol, left, right);
+
+    private Expression Comparison(string symbol, Expression left, Expression right) =>
         Condition(input => Compare(symbol, left.Evaluate(input), right.Evaluate(input))) with
         {
             CorrelationId = (symbol, left.Identifier ?? right.Identifier) is ("=", SelectorInput.CorrelationIdName)
@@ -81,6 +86,8 @@ internal sealed class SelectorParser(string text)
             return ParseBetween(left, isNegated);
         var predicate =
             Accept("IN") ? ParseIn(left)
+            : dialect == SelectorDialect.RocketMq
+                ? ParseTextTest(left) ?? (isNegated ? throw Expected("BETWEEN, IN or a text operator") : left)
             : Accept("LIKE") ? ParseLike(left)
             : isNegated ? throw Expected("BETWEEN, IN or LIKE")
             : left;
@@ -122,7 +129,31 @@ internal sealed class SelectorParser(string text)
         return Condition(input => operand.Evaluate(input) is { } value ? value is string found && like.Matches(found, input) : null);
     }
 
-    private Expression ParseSum() => ParseArithmetic("+-", () => ParseArithmetic("*/%", ParseOperand));
+    /// <summary>Parses CONTAINS, STARTSWITH or ENDSWITH; returns null at any other token.</summary>
+    private Expression? ParseTextTest(Expression operand)
+    {
+        Func<string, string, bool>? test = _token.Identifier?.ToUpperInvariant() switch
+        {
+            "CONTAINS" => (value, part) => value.Contains(part, StringComparison.Ordinal),
+            "STARTSWITH" => (value, part) => value.StartsWith(part, StringComparison.Ordinal),
+            "ENDSWITH" => (value, part) => value.EndsWith(part, StringComparison.Ordinal),
+            _ => null,
+        };
+        if (test is null)
+            return null;
+        Advance();
+        var wanted = ParseText();
+        return Condition(input =>
+        {
+            if (operand.Evaluate(input) is not string value)
+                return null;
+            input.Steps += value.Length;
+            return test(value, wanted);
+        });
+    }
+
+    private Expression ParseSum() =>
+        dialect == SelectorDialect.RocketMq ? ParseOperand() : ParseArithmetic("+-", () => ParseArithmetic("*/%", ParseOperand));
 
     private Expression ParseArithmetic(string symbols, Func<Expression> parseOperand)
     {
