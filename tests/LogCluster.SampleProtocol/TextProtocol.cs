@@ -9,7 +9,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Records;
-using LogCluster.Records.Building;
+using LogCluster.Records;
 
 namespace LogCluster.SampleProtocol;
 

@@ -111,7 +111,7 @@ internal sealed class KafkaApis(
             .. ControllerApis.ForClients(controller),
             new CreateTopicsHandler(topics),
             new DeleteTopicsHandler(topics, _metadata),
-            new CreatePartitionsHandler(controller, _metadata),
+            new CreatePartitionsHandler(topics),
             new ElectLeadersHandler(controller),
             new DescribeConfigsHandler(_metadata, services.Authorizer, replicas.Live, runtime.Logging, settings.Self),
             new AlterConfigsHandler(controller, _metadata, config, declarations, settings.Self, isController),

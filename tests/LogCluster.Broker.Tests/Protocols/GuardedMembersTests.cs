@@ -39,7 +39,7 @@ public sealed class GuardedMembersTests
         ["SharePartition"] = [],
         ["SharePartitionTable"] = [],
         ["ProduceRouter"] = ["WriteAsync"],
-        ["TopicService"] = ["CreateAsync", "CreateMissingAsync", "DeleteAsync"],
+        ["TopicService"] = ["AddPartitionsAsync", "CreateAsync", "CreateMissingAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
         ["QueueFrontend"] = ["Connections", "Isolation", "Node", "Topology"],

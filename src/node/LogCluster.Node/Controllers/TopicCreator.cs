@@ -47,21 +47,6 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     internal Task<CreateTopicsResponse> CreateAsync(SystemTopic kind) =>
         controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));
 
-    /// <summary>Tries to create a topic for this broker's own use. Callers check the metadata for the result.</summary>
-    internal async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
-    {
-        try
-        {
-            var response = await controller.CreateTopicsAsync(new() { Topics = [topic] });
-            if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
-                await metadata.WaitUntilAsync(image => image.FindTopic(topic.Name) is not null);
-        }
-        catch (Exception e) when (e.IsControllerFault())
-        {
-            // The caller tries again later.
-        }
-    }
-
     private CreateTopicsRequest Completed(CreateTopicsRequest request)
     {
         foreach (var topic in request.Topics)

@@ -72,11 +72,58 @@ public sealed class TopicService(
     }
 
     /// <summary>
-    /// Tries to create a topic for background work, with the owner's permissions if there is an owner. Callers check the metadata for the
-    /// result.
+    /// Tries to create a topic for background work, with the owner's permissions if there is an owner. Returns null if the topic
+    /// exists, and otherwise the error.
     /// </summary>
-    public Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner) =>
-        owner is null ? creator.TryCreateAsync(topic) : CreateAsync(owner.Value, new() { Topics = [topic] });
+    public async Task<Fault?> TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner)
+    {
+        try
+        {
+            var request = new CreateTopicsRequest { Topics = [topic] };
+            var result = (await (owner is null ? controller.CreateTopicsAsync(request) : CreateAsync(owner.Value, request))).Topics[0];
+            if (result.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists))
+                return new(result.ErrorCode, result.ErrorMessage);
+            await metadata.WaitUntilAsync(image => image.FindTopic(topic.Name) is not null);
+            return null;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return ControllerFaults.Of(e);
+        }
+    }
+
+    /// <summary>Adds partitions to topics (KIP-195). The parameters match <see cref="CreateAsync"/>.</summary>
+    public async Task<CreatePartitionsResponse> AddPartitionsAsync(Sender sender, CreatePartitionsRequest request, short? version = null)
+    {
+        var access = authorizer.AccessOf(sender);
+        var denied = TakeDenied(request.Topics, topic =>
+            access.Check(AclOperation.Alter, Resource.Topic(topic.Name)) is { } denial ? new(denial.Code, null) : null
+        );
+        // A Kafka controller does not protect system topics.
+        var failed = TakeDenied(request.Topics, topic => SystemTopic.Find(topic.Name, metadata.Current)?.RepartitionFault);
+        var response = new CreatePartitionsResponse();
+        try
+        {
+            response = await controller.CreatePartitionsAsync(request, CallOf(sender, ApiKey.CreatePartitions, version));
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            failed.InsertRange(0, request.Topics.Select(topic => (topic, ControllerFaults.Of(e))));
+        }
+
+        foreach (var topic in response.Results.Where(topic => topic.ErrorCode == ErrorCode.None && !request.ValidateOnly))
+            authorizer.Audit.Changed(sender.Caller, sender.Request, $"added partitions to topic/{topic.Name}");
+        foreach (var (topic, fault) in failed.Concat(denied))
+            response.Results.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = fault.Message,
+                }
+            );
+        return response;
+    }
 
     private async Task<CreateTopicsResponse> CreateAllowedAsync(CreateTopicsRequest request, ClientCall call)
     {
