@@ -8,6 +8,9 @@ public static class ConsumerProtocol
 {
     public const string Type = "consumer";
 
+    /// <summary>The protocol name of a group of RocketMQ consumers. Kafka clients cannot use it.</summary>
+    public const string RocketMq = "rocketmq";
+
     /// <summary>Decodes the subscription of a classic consumer; null if the bytes are malformed.</summary>
     public static ConsumerProtocolSubscription? ReadSubscription(ReadOnlyMemory<byte> metadata)
     {

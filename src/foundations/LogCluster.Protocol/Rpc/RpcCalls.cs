@@ -73,6 +73,10 @@ public static class RpcCalls
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendLinkFrame { get; } =
         new(RpcId.SendLinkFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
 
+    // RocketMQ requests, between brokers.
+    public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendRocketMqFrame { get; } =
+        new(RpcId.SendRocketMqFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
+
     // Tiered storage, from a follower to its leader.
     public static RpcCall<UploadEarlyRequest, EmptyMessage> UploadEarly { get; } =
         new(RpcId.UploadEarly, ClusterAction, BulkBytes, StepSeconds, Idempotent);

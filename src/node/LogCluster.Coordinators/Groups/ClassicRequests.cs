@@ -12,6 +12,8 @@ internal static class ClassicRequests
 {
     public static Decision<JoinGroupResponse> Join(Group? group, JoinCommand join, GroupDecisionBuilder decision)
     {
+        if (group is ClassicGroup { IsRocketMq: true, IsEmpty: false } || join.Protocols.Any(one => one.Name == ConsumerProtocol.RocketMq))
+            return decision.Reply(JoinReplies.Rejected("", ErrorCode.InconsistentGroupProtocol));
         if (group is ConsumerGroup { IsEmpty: false } consumers)
             return decision.Reply(ClassicMembers.Join(consumers, join, decision));
         if (group is ModernGroup { MayChangeType: false })

@@ -2,6 +2,7 @@ using System.Globalization;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
@@ -47,6 +48,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>The service that handles streams group requests (KIP-1071).</summary>
     public StreamsGroupService Streams => new(this);
+
+    /// <summary>The service that handles the groups of RocketMQ clients.</summary>
+    public RocketMqGroupService RocketMq => new(this);
 
     /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
@@ -248,7 +252,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         int memberEpoch = -1
     )
     {
-        return requireStable && _shards.Find(groupId)?.Log.MayBeDeposed == true
+        return requireStable && MayBeDeposed(groupId)
             ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
             : _shards.RunAsync(
                 groupId,
@@ -377,6 +381,44 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             reject,
             settings.CommitTimeout,
             mayWrite: false
+        );
+
+    /// <summary>
+    /// Runs a command like <see cref="RunAsync"/>, if the limits allow those of its members and offsets that are new. The reply waits
+    /// until the group's offsets are committed too.
+    /// </summary>
+    internal Task<T> RunWithinLimitsAsync<T>(
+        string groupId,
+        IEnumerable<string> members,
+        IEnumerable<TopicPartition> offsets,
+        Func<Group?, GroupDecisionBuilder, T> command,
+        Func<ErrorCode, T> reject,
+        Requester? requester = null
+    )
+    {
+        return _shards.RunAsync(groupId, Decide, reject, settings.CommitTimeout, mayWrite: false);
+
+        Decision<T> Decide(GroupStateMachine machine)
+        {
+            var entry = machine.Table.Find(groupId);
+            var addedBytes =
+                (members.LongCount(id => (entry?.Group as ClassicGroup)?.Find(id) is null) * MemberBytes)
+                + (offsets.Count(id => entry?.Offsets.Find(id.Topic, id.Partition) is null) * CommittedOffset.BytesOf(""));
+            if (addedBytes > 0 && !(HasRoomForOffsets(machine, groupId, offsets) && HasMemory(machine, groupId, addedBytes, requester)))
+                return reject(ErrorCode.PolicyViolation);
+            var decided = machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester);
+            return entry?.CommitsEndOffset > decided.DependsOnOffset ? decided with { DependsOnOffset = entry.CommitsEndOffset } : decided;
+        }
+    }
+
+    /// <summary>Returns whether another node may have become the coordinator of a group unnoticed.</summary>
+    internal bool MayBeDeposed(string groupId) => _shards.Find(groupId)?.Log.MayBeDeposed == true;
+
+    /// <summary>Lists the ids of the matching groups in all shards of this node.</summary>
+    internal Task<(ErrorCode Error, List<string> Groups)> ListAsync(Func<GroupEntry, bool> matches) =>
+        _shards.ListAsync<string>(
+            machine => (ErrorCode.None, machine.Table.All.Where(matches).Select(entry => entry.Id).ToList()),
+            settings.CommitTimeout
         );
 
     private bool HasRoomForGroup(GroupStateMachine machine, string groupId) =>

@@ -69,8 +69,11 @@ internal static class GroupRecords
                 }),
             ],
         };
-        return new StateRecord(Key(new GroupMetadataKey { Group = group.Id }), Value(value, GroupMetadataVersion));
+        return Group(group.Id, value);
     }
+
+    public static StateRecord Group(string groupId, GroupMetadataValue value) =>
+        new(Key(new GroupMetadataKey { Group = groupId }), Value(value, GroupMetadataVersion));
 
     public static StateRecord GroupTombstone(string groupId) => Of(new GroupMetadataKey { Group = groupId }, null);
 

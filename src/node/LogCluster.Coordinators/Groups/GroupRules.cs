@@ -12,6 +12,9 @@ namespace LogCluster.Coordinators.Groups;
 internal class GroupRules
 #pragma warning restore CA1852
 {
+    /// <summary>The lifetime of a RocketMQ queue lock. A client relies on its lock for 30 s, and may then finish one more message.</summary>
+    public const int QueueLockMs = 60_000;
+
     public static readonly GroupRules Default = new();
 
     /// <summary>Returns whether a generation is current. A member of another generation may have lost its partitions.</summary>
@@ -70,4 +73,16 @@ internal class GroupRules
 
     /// <summary>Returns whether a committed offset belongs to a deleted topic, and so must be deleted too.</summary>
     public virtual bool IsDeleted(string topic, Uuid topicId, DeletedTopics deleted) => deleted.Contains(topic, topicId);
+
+    /// <summary>The remaining lifetime of a queue lock after a failover. It is complete, because the lock may just have been renewed.</summary>
+    public virtual int QueueLockAfterLoadingMs => QueueLockMs;
+
+    /// <summary>Retains a disconnected RocketMQ member while it holds locks, because its client continues to process messages.</summary>
+    public virtual bool MayRemoveDisconnected(bool holdsLocks) => !holdsLocks;
+
+    /// <summary>Ignores a delayed unlock request if the client has acquired the lock again, for example through another node.</summary>
+    public virtual bool MayUnlock(bool followsLastLock) => followsLastLock;
+
+    /// <summary>Protects a reset offset from a RocketMQ consumer that still commits its old position.</summary>
+    public virtual bool MayOverwriteReset(bool hasFollowed) => hasFollowed;
 }

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -85,6 +86,11 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public bool IsConsumerGroup => ProtocolType == "consumer";
 
+    public bool IsRocketMq => IsConsumerGroup && Protocol == ConsumerProtocol.RocketMq;
+
+    /// <summary>The coordinator's state of a RocketMQ group; null for other groups.</summary>
+    public RocketMqMembership? RocketMq { get; set; }
+
     public bool IsSimple => ProtocolType is null && State == ClassicGroupState.Empty && _pendingMembers.Count == 0;
 
     public int JoiningCount => _members.Values.Count(member => member.PendingJoin is not null);
@@ -118,6 +124,8 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>Checks that the member is known, and that no other member has taken over its instance id (KIP-345).</summary>
     public ErrorCode Validate(string memberId, string? instanceId)
     {
+        if (IsRocketMq)
+            return ErrorCode.UnknownMemberId;
         if (instanceId is not null)
         {
             if (FindStatic(instanceId) is not { } owner)
@@ -177,6 +185,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     public void MoveTo(ClassicGroupState state, long wallClockMs)
     {
         Invariant.Check(CanMoveTo(state));
+        // Kafka consumers may take over an empty RocketMQ group.
+        if (IsRocketMq && state is ClassicGroupState.PreparingRebalance or ClassicGroupState.Dead)
+            (Protocol, RocketMq) = (null, null);
         PreviousState = State;
         State = state;
         StateTimestampMs = wallClockMs;
@@ -308,9 +319,16 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
 
-    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Holds.HasRevokedAll(this, decision.Timers.ElapsedMs);
+    protected override bool HasRevokedAll(GroupDecisionBuilder decision) =>
+        RocketMq?.HasRevokedAll(decision.Timers.ElapsedMs) ?? Holds.HasRevokedAll(this, decision.Timers.ElapsedMs);
 
-    public override void Resume(GroupDecisionBuilder decision) => Sessions.Resume(this, decision);
+    public override void Resume(GroupDecisionBuilder decision)
+    {
+        if (IsRocketMq)
+            RocketMq = new(this, decision);
+        else
+            Sessions.Resume(this, decision);
+    }
 
     /// <summary>Deletes the group. No member may have a pending request.</summary>
     public override void Delete(long wallClockMs)

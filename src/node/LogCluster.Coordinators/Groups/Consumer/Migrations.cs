@@ -31,6 +31,8 @@ internal static class Migrations
     {
         if (!PolicyOf(config).HasFlag(MigrationPolicy.Upgrade))
             return "group.consumer.migration.policy forbids it";
+        if (group.IsRocketMq)
+            return "its members are RocketMQ clients";
         if (!group.IsConsumerGroup)
             return "its members are not consumers";
         if (group.Members.Count > config.GroupConsumerMaxSize)

@@ -1,3 +1,5 @@
+using LogCluster.Coordinators.Groups.Classic;
+
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
@@ -9,7 +11,8 @@ internal static class OffsetExpiry
     /// <summary>Writes tombstones for expired offsets, and for the group if it is empty and has none left.</summary>
     public static void Sweep(GroupEntry entry, PendingOffsets pending, GroupDecisionBuilder decision)
     {
-        if (entry.Group is not { } group)
+        // RocketMQ applications expect their offsets to remain until the group is deleted.
+        if (entry.Group is not { } group || group is ClassicGroup { IsRocketMq: true })
             return;
         var allExpired = !pending.HasAny(entry.Id);
         foreach (var (topic, partition, offset) in entry.Offsets.All)

@@ -1,0 +1,97 @@
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Coordinators.Groups.RocketMq;
+
+/// <summary>One client of a RocketMQ group, with its connections and queue locks. Times are monotonic milliseconds.</summary>
+internal sealed class RocketMqMember(string id, string user, string host)
+{
+    /// <summary>How long a node's report keeps a member connected. Nodes report every second.</summary>
+    public const int SessionTimeoutMs = 10_000;
+
+    /// <summary>Stands for the nodes that reported to the previous coordinator.</summary>
+    private const int UnknownNode = -1;
+
+    private readonly SortedDictionary<int, (MemberReport.Member Report, long ExpiresMs)> _reports = [];
+
+    public string Id => id;
+
+    /// <summary>The user who first presented this client id.</summary>
+    public string User => user;
+
+    public bool IsConnected => _reports.Count > 0;
+
+    /// <summary>The client's description from its heartbeats; null while it is disconnected.</summary>
+    public RocketMqGroup.Client? Client => _reports.Values.FirstOrDefault().Report?.Client;
+
+    public SortedDictionary<TopicPartition, (int RequestId, long ExpiresMs)> Locks { get; } = [];
+
+    /// <summary>Rebuilds a member after a failover, with a full session and the given lock expiry time.</summary>
+    public static RocketMqMember Load(ClassicMember stored, long nowMs, long locksExpireMs)
+    {
+        var assignment = ConsumerProtocol.ReadAssignment(stored.Assignment) ?? new();
+        var data = VersionPrefix.Decode<RocketMqMemberData>(assignment.UserData ?? default) ?? new();
+        var member = new RocketMqMember(stored.Id, data.User, stored.ClientHost.TrimStart('/'));
+        foreach (var held in data.Locks)
+            member.Locks[new(held.Topic, held.Partition)] = (held.RequestId, locksExpireMs);
+        if (!data.IsConnected)
+            return member;
+        var topics = ConsumerProtocol.ReadSubscription(stored.MetadataOf(ConsumerProtocol.RocketMq))?.Topics ?? [];
+        var report = new MemberReport.Member
+        {
+            Client = new()
+            {
+                Id = stored.Id,
+                Subscriptions = [.. topics.Select(topic => new RocketMqGroup.Subscription { Topic = topic })],
+            },
+            Queues = [.. assignment.Partitions().Select(one => new RocketMqGroup.Queue { Topic = one.Topic, Partition = one.Partition })],
+        };
+        member.Connect(UnknownNode, report, nowMs);
+        return member;
+    }
+
+    public void Connect(int node, MemberReport.Member report, long nowMs)
+    {
+        _reports.Remove(UnknownNode);
+        _reports[node] = (report, nowMs + SessionTimeoutMs);
+    }
+
+    public void Disconnect(int node) => _reports.Remove(node);
+
+    public void Expire(long nowMs)
+    {
+        foreach (var (node, _) in _reports.Where(report => report.Value.ExpiresMs <= nowMs).ToList())
+            _reports.Remove(node);
+        foreach (var (queue, _) in Locks.Where(held => held.Value.ExpiresMs <= nowMs).ToList())
+            Locks.Remove(queue);
+    }
+
+    /// <summary>Encodes the member like a Kafka consumer, whose assignment lists the queues that it pulls.</summary>
+    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused)
+    {
+        var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
+        var data = new RocketMqMemberData { User = user, IsConnected = IsConnected };
+        foreach (var (queue, held) in Locks)
+            data.Locks.Add(
+                new()
+                {
+                    Topic = queue.Topic,
+                    Partition = queue.Partition,
+                    RequestId = held.RequestId,
+                }
+            );
+        var topics = Client?.Subscriptions.Select(subscription => subscription.Topic) ?? [];
+        return new()
+        {
+            MemberId = id,
+            ClientId = id,
+            ClientHost = $"/{host}",
+            SessionTimeout = SessionTimeoutMs,
+            RebalanceTimeout = SessionTimeoutMs,
+            Subscription = VersionPrefix.Encode(new ConsumerProtocolSubscription { Topics = [.. topics.Order(StringComparer.Ordinal)] }),
+            Assignment = ConsumerProtocol.WriteAssignment(isPaused ? [] : pulled.Distinct().Order(), VersionPrefix.Encode(data)),
+        };
+    }
+}

@@ -1,0 +1,104 @@
+using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Coordinators.Groups.RocketMq;
+
+/// <summary>
+/// Commits and resets the offsets of a RocketMQ group. An offset that is reset beside running members is <em>pending</em>: it is stored
+/// with <see cref="CommittedOffset.ReplacedUnderHold"/>, and only a commit that names the reset can overwrite it. A node names the reset
+/// once its consumer has moved to the new offset.
+/// </summary>
+internal static class RocketMqOffsets
+{
+    /// <summary>The time in which a tool sends one reset to all nodes.</summary>
+    private const int RepeatMsMax = 5_000;
+
+    /// <summary>Returns the committed offsets, without those of deleted topics.</summary>
+    public static IEnumerable<RocketMqGroup.Position> PositionsOf(
+        IEnumerable<(string Topic, int Partition, CommittedOffset Offset)> offsets,
+        GroupDecisionBuilder decision
+    ) =>
+        from one in offsets
+        let topic = decision.Image.FindTopic(one.Topic)
+        where topic is not null && one.Offset.Offset >= 0 && !one.Offset.BelongsToOtherTopic(topic.Id)
+        select new RocketMqGroup.Position
+        {
+            Topic = one.Topic,
+            TopicId = topic.Id,
+            Partition = one.Partition,
+            Offset = one.Offset.Offset,
+            ResetId = one.Offset.ReplacedUnderHold is null ? -1 : one.Offset.RecordOffset,
+        };
+
+    /// <summary>Stores the changed offsets. Ignores a commit that precedes a reset, or whose queue another member has locked.</summary>
+    public static void Commit(MemberReport report, RocketMqMembership members, GroupDecisionBuilder decision)
+    {
+        foreach (var commit in report.Commits)
+        {
+            var (position, old) = (commit.Position, Find(report.Group, commit.Position, decision));
+            var isForeign =
+                commit.ClientId.Length > 0
+                && members.HolderOf(new(position.Topic, position.Partition)) is { } holder
+                && holder.Id != commit.ClientId;
+            var isDue = old is { ReplacedUnderHold: not null }
+                ? decision.Rules.MayOverwriteReset(hasFollowed: position.ResetId == old.RecordOffset)
+                : old?.Offset != position.Offset;
+            var isReplaced = decision.Image.FindTopic(position.Topic) is { } topic && topic.Id != position.TopicId;
+            if (isDue && !isForeign && !isReplaced)
+                Write(report.Group, position, replaced: null, decision);
+        }
+
+        decision.Apply();
+    }
+
+    /// <summary>Resets offsets, records the change for <c>logctl offsets undo</c>, and returns the new positions.</summary>
+    public static List<RocketMqGroup.Position> Reset(ResetGroupOffsets request, RocketMqMembership members, GroupDecisionBuilder decision)
+    {
+        var nowMs = decision.Timers.ElapsedMs;
+        if (
+            members.LastReset is { } last
+            && last.Command == request.Command
+            && nowMs - last.AtMs < RepeatMsMax
+            && last.Nodes.Add(request.Node)
+        )
+            return last.Positions;
+        var moves = new List<OffsetChangeValue.Move>();
+        foreach (var position in request.Positions)
+        {
+            var old = Find(request.Group, position, decision);
+            if (!request.MayAdvance && old?.Offset < position.Offset)
+            {
+                position.Offset = old.Offset;
+                continue;
+            }
+
+            moves.Add(ResetHistory.MoveOf(position.Topic, position.Partition, old, position.Offset));
+            Write(request.Group, position, members.Connected.Any() ? Math.Max(0, old?.Offset ?? 0) : null, decision);
+        }
+
+        if (moves.Count > 0)
+            decision.Table.Resets.Write(request.Group, moves, decision);
+        decision.Apply();
+        decision.Requester?.Audit($"reset the offsets of group/{request.Group}: {request.Command}");
+        members.LastReset = new(request.Command, nowMs, [request.Node], request.Positions);
+        return request.Positions;
+    }
+
+    private static CommittedOffset? Find(string groupId, RocketMqGroup.Position position, GroupDecisionBuilder decision) =>
+        decision.Table.Find(groupId)?.Offsets.Find(position.Topic, position.Partition) is { } found
+        && !found.BelongsToOtherTopic(position.TopicId)
+            ? found
+            : null;
+
+    private static void Write(string groupId, RocketMqGroup.Position position, long? replaced, GroupDecisionBuilder decision)
+    {
+        Invariant.Check(position.Offset >= 0);
+        var offset = new CommittedOffset(position.Offset, LeaderEpoch.None, "", decision.TimestampMs, null, position.TopicId)
+        {
+            ReplacedUnderHold = replaced,
+        };
+        decision.Write(GroupRecords.Offset(groupId, position.Topic, position.Partition, offset));
+    }
+}
