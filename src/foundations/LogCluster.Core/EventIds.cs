@@ -169,6 +169,10 @@ public static class EventIds
     public const int GatewayRefused = 6020;
     public const int GatewayCutOff = 6021;
     public const int ClientStranded = 6022;
+    public const int RocketMqListening = 6030;
+    public const int RocketMqPortShared = 6031;
+    public const int RocketMqRequestDropped = 6032;
+    public const int RocketMqLookupIncomplete = 6033;
     public const int LoginRefused = 6101;
     public const int OwnLoginFailed = 6102;
     public const int ListenersOpen = 6103;

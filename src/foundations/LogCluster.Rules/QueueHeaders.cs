@@ -48,6 +48,12 @@ public static class QueueHeaders
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";
 
+    /// <summary>The header that selects the target partition of a message in a managed exchange.</summary>
+    public const string Partition = "x-partition";
+
+    /// <summary>The header that sets the time before the first check-back of a message in a managed exchange.</summary>
+    public const string FirstCheckMs = "x-first-check-ms";
+
     /// <summary>The header that sets a record's TTL in a queue. The name is in UTF-8, because readers compare raw bytes.</summary>
     public static ReadOnlySpan<byte> TtlMs => "x-ttl-ms"u8;
 

@@ -21,7 +21,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// rollback            the prepared messages with its id leave the schedule
 /// cancel, replace     all messages with its id leave the schedule; a replace then continues like a send, but is never a duplicate
 /// due, deliverable    it is routed; a cron message also enters the schedule again, and waits there while its author lacks WRITE
-/// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
+/// due, prepared       a copy goes to the check topic or a producer; after the last check-back it is a dead letter, or else abandoned
 /// abandoned           it stays in the schedule, untouched, until a status comes or there is a dead-letter topic
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
@@ -98,7 +98,8 @@ internal sealed class Dispatcher
                 break;
             case ExchangeAction.Prepare:
                 message.MoveTo(MessageState.Prepared);
-                _schedule.Add(message, appendedMs + Settings.CheckIntervalMs);
+                var firstCheckMs = Settings.IsManaged ? message.Number(QueueHeaders.FirstCheckMs) : null;
+                _schedule.Add(message, appendedMs + (firstCheckMs ?? Settings.CheckIntervalMs));
                 break;
         }
 
@@ -387,10 +388,13 @@ internal sealed class Dispatcher
     /// </summary>
     private void CheckBack(ExchangeMessage message)
     {
-        if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)
+        if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.HasCheckBacks)
         {
             message.MoveTo(MessageState.InDoubt);
-            _outboxes.Add(message.With(_exchange.WallClockMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
+            if (Settings.CheckTopic is { } topic)
+                _outboxes.Add(message.With(_exchange.WallClockMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
+            else
+                _exchange.CheckBacks?.Send(_exchange.Id.Topic, message);
             _schedule.Add(message, _exchange.WallClockMs + Settings.CheckIntervalMs);
         }
         else if (!_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it was neither committed nor rolled back"))

@@ -87,6 +87,7 @@ internal sealed class Exchange
             Rules = services.Rules,
             Metrics = services.Metrics,
             Owners = services.Producer.Owners,
+            CheckBacks = services.CheckBacks.Current,
         };
         _memory = new(_context.Memory);
         Retention = new(partition, store, State, services);

@@ -58,6 +58,8 @@ internal sealed class ExchangeContext(
     /// <summary>Authorizes the authors of cron messages; null allows all authors.</summary>
     public OwnerGuard? Owners { get; init; }
 
+    public ICheckBackSender? CheckBacks { get; init; }
+
     public long WallClockMs => time.WallClockMs();
 
     /// <summary>The memory budget shared by all exchanges of the same tenant.</summary>
@@ -99,6 +101,8 @@ public sealed record ExchangeServices(
     /// <summary>The cache of decoded pages and indexes, shared by all stores.</summary>
     public BudgetedCache<(BlobLog, long), object> Cache { get; } =
         new(Memory, Math.Min(CacheBytesMax, Memory.LimitBytes / 4), Runtime.Time);
+
+    public ExtensionPoint<ICheckBackSender> CheckBacks { get; } = new();
 
     public BurstLimiter Pace { get; } = new();
 

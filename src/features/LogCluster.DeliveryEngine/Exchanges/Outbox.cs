@@ -325,7 +325,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// Returns a delivery's target partition. It depends only on the stored shipment, so a new leader builds the same batches.
     /// </summary>
     private int PartitionOf(Delivery delivery) =>
-        delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
+        exchange.Instructions.Settings.IsManaged ? (delivery.Message.Number(QueueHeaders.Partition) ?? 0) % stored.InFlight!.PartitionCount
+        : delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
         : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
         : stored.InFlight!.KeylessPartition;
 

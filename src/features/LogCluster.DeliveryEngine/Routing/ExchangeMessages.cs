@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -74,6 +75,10 @@ internal static class ExchangeMessages
 
     /// <inheritdoc cref="Find"/>
     public static string? Text(this ExchangeMessage message, string name) => TextOf(message.Find(name));
+
+    /// <summary>Returns the non-negative number in the last header of this name; null if there is none.</summary>
+    public static int? Number(this ExchangeMessage message, string name) =>
+        int.TryParse(message.Text(name), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
 
     public static string? TextOf(ReadOnlyMemory<byte>? bytes) => bytes is { } text ? Encoding.UTF8.GetString(text.Span) : null;
 

@@ -92,6 +92,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     public RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed)
     {
         signed = null;
+        if (settings.IsManaged && !writer.IsNode)
+            return new(0, $"Only the cluster writes to {exchange}, on behalf of RocketMQ clients.");
         var hasCron = false;
         using var records = new RecordReader(batch);
         while (records.MoveNext())
@@ -133,7 +135,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
                 _ when needsId && message.Id is null => $"it requires the header {settings.IdHeader}",
                 _ when needsId && message.Key is null && partitionCount > 1 =>
                     $"it requires a key, so that records with the same {settings.IdHeader} go to the same partition",
-                ExchangeAction.Prepare when settings.CheckTopic is null =>
+                ExchangeAction.Prepare when !settings.HasCheckBacks =>
                     $"header {QueueHeaders.Action} is prepare, but exchange.check.topic is not set",
                 _ when settings.Type == ExchangeType.Topic && Router.KeyOf(message).Length > TextLengthMax =>
                     $"its key or {QueueHeaders.RoutingKey} has more than {TextLengthMax} characters",

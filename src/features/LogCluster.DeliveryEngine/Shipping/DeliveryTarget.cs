@@ -14,7 +14,7 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>A target topic for shipments. Predicts which records the topic would reject, so that they do not fail a whole batch.</summary>
-internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
+public sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
 {
     /// <summary>The maximum bytes of records in one batch, excluding the batch header.</summary>
     public int BatchBytesMax =>
@@ -32,10 +32,13 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
             : null;
 
+    /// <summary>Returns why the topic would reject a delivery, as a clause; null if it would accept it.</summary>
+    public WaitReason? FindRefusal(OutgoingRecord record) => Fit(record, spareKey: null, ShippingRules.Default).Refusal;
+
     /// <summary>Adapts a record to the topic: compresses an oversized record, and adds a key if the topic requires keys.</summary>
     /// <param name="spareKey">A unique key for a keyless dead letter, so that compaction retains it. Null leaves the key unchanged.</param>
     /// <returns>The adapted record, and the rejection reason as a clause. The reason is null if the topic accepts the record.</returns>
-    public (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
+    internal (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
     {
         if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
             record = record with

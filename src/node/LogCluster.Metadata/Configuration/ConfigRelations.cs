@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
@@ -75,6 +77,13 @@ public static class ConfigRelations
                 yield return $"{Shown(interval)} must be less than {Shown(timeout)}.";
         }
 
+        if (config.RocketmqAdvertisedAddress is { Length: > 0 } address && !IsHostAndPort(address.Trim()))
+            yield return $"{Shown("rocketmq.advertised.address")} must have the form host:port.";
+        if (
+            config.RocketmqClusterName is not { Length: > 0 and <= 64 } name
+            || !name.All(one => char.IsAsciiLetterOrDigit(one) || one is '-' or '_')
+        )
+            yield return $"{Shown("rocketmq.cluster.name")} must have 1 to 64 letters, digits, '-' or '_'.";
         var topic = new TopicConfigs(config, TopicConfigs.NoOverrides);
         if (topic.RetentionMs == 0)
             yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records immediately. -1 means no limit.";
@@ -111,4 +120,10 @@ public static class ConfigRelations
     private static bool IsAmong(string[] assignors, string name) =>
         assignors.Contains(name, StringComparer.Ordinal)
         || name.StartsWith("org.apache.kafka.coordinator.group.", StringComparison.Ordinal);
+
+    private static bool IsHostAndPort(string text) =>
+        text.LastIndexOf(':') is > 0 and var colon
+        && text[..colon].All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '_' or ':' or '[' or ']')
+        && ushort.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+        && port > 0;
 }

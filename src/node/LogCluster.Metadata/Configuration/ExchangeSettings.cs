@@ -23,6 +23,7 @@ public sealed class ExchangeSettings
         DeadLetterTopic = Optional(topic.ExchangeDeadletterTopic);
         CheckTopic = Optional(topic.ExchangeCheckTopic);
         CheckIntervalMs = topic.ExchangeCheckIntervalMs;
+        IsManaged = topic.RocketmqManaged;
         CheckAttempts = topic.ExchangeCheckAttempts;
 
         static string? Optional(string? name) => name is "" ? null : name;
@@ -53,9 +54,17 @@ public sealed class ExchangeSettings
     /// <summary>The topic to which the exchange sends status checks for unresolved half messages; null if none is configured.</summary>
     public string? CheckTopic { get; }
 
+    public bool HasCheckBacks => IsManaged || CheckTopic is not null;
+
     public int CheckIntervalMs { get; }
 
     public int CheckAttempts { get; }
+
+    /// <summary>
+    /// Whether the exchange serves RocketMQ clients. Only nodes write to it, its messages select their target partition, and its
+    /// check-backs go directly to producers.
+    /// </summary>
+    public bool IsManaged { get; }
 
     /// <summary>Returns the settings of an exchange; null for an ordinary topic.</summary>
     public static ExchangeSettings? Of(TopicConfigs topic) => topic.ExchangeType is null ? null : new(topic);

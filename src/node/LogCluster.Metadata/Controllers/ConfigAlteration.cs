@@ -90,6 +90,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return fault;
         if (!isOfNode && QueueResources.FaultOfChange(image, resource, values, namesRemovals: isIncremental) is { } harm)
             return harm;
+        if (!isOfNode && RocketMqResources.FaultOfChange(image.ConfigsOf(resource), values) is { } managed)
+            return managed;
         if (!isOfNode && BackupKeys.FaultOfChange(image.ConfigsOf(resource), values) is { } forged)
             return forged;
         // An appended list may be too long for a record.

@@ -52,6 +52,11 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
 
         if (QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), _image) is not null)
             return new Fault(ErrorCode.InvalidPartitions, "The topic of an AMQP queue has one partition, to preserve message order.");
+        if (RocketMqResources.OwnerOf(topic.Name, _image) is not null)
+            return new Fault(
+                ErrorCode.InvalidPartitions,
+                "The retry, dead-letter and delay topics of RocketMQ clients have one partition."
+            );
         if (state.Image.IsExchange(topic.Name))
             return new Fault(
                 ErrorCode.InvalidPartitions,

@@ -80,6 +80,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, badShape);
         if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
             return Reject(topic, forged);
+        if (!isOfNode && RocketMqResources.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } managed)
+            return Reject(topic, managed);
         if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)
             return Reject(topic, reserved);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)

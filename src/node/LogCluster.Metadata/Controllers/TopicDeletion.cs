@@ -29,10 +29,15 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         var records = new List<IMetadataRecord>();
         foreach (var topic in topics.Values)
         {
-            var refusal = SystemTopic.Find(topic.Name, image)?.FaultOfDeletion(image) ?? allowance?.Spend(topic.Partitions.Count);
+            var refusal = SystemTopic.Find(topic.Name, image)?.FaultOfDeletion(image)
+                ?? RocketMqResources.FaultOfDeletion(topic.Name, image, topics.ContainsKey)
+                ?? allowance?.Spend(topic.Partitions.Count);
             AddResult(topic.Name, topic.Id, refusal);
-            if (refusal is null)
-                records.Add(new RemoveTopicRecord { TopicId = topic.Id });
+            if (refusal is not null)
+                continue;
+            records.Add(new RemoveTopicRecord { TopicId = topic.Id });
+            if (RocketMqResources.ExchangeOf(topic.Name, image) is { } exchange && !topics.ContainsKey(exchange.Id))
+                records.Add(new RemoveTopicRecord { TopicId = exchange.Id });
         }
 
         _response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;

@@ -172,6 +172,12 @@ public readonly struct Access
     private AccessDecision Decide(AclOperation operation, Resource resource)
     {
         var decision = Policy.Decide(Acls, _caller, operation, resource);
+        if (
+            resource.Type == ResourceType.Topic
+            && _authorizer.Image is { } image
+            && RocketMqResources.OwnerOf(resource.Name, image) is { } owner
+        )
+            return DecideByOwner(operation, owner, decision);
         if (decision.IsAllowed && FindDenialOfQueue(operation, resource) is { } denial)
             return new(false, "an ACL for its queue says so", denial);
         return
@@ -181,6 +187,21 @@ public readonly struct Access
             ? new(true, "the user has read permission on the queue")
             : decision;
     }
+
+    /// <summary>
+    /// Decides an operation on a managed RocketMQ topic. Unless an ACL names that topic, it has the permissions of its group or topic. Only
+    /// administrators read an exchange, because it contains uncommitted messages.
+    /// </summary>
+    private AccessDecision DecideByOwner(AclOperation operation, Resource owner, AccessDecision own) =>
+        (owner.Type, operation) switch
+        {
+            _ when own is { IsAllowed: false, Rule: not null } => own,
+            (ResourceType.Topic, AclOperation.Read) when Decide(AclOperation.Alter, Resource.Cluster) is { IsAllowed: false } denial =>
+                denial,
+            _ when own.Rule is not null => own,
+            (ResourceType.Group, AclOperation.Write) => Decide(AclOperation.Read, owner),
+            _ => Decide(operation, owner),
+        };
 
     /// <summary>Returns the ACL that denies an operation on the AMQP queue backed by this topic or group; null if there is none.</summary>
     private Acl? FindDenialOfQueue(AclOperation operation, Resource storage) =>

@@ -23,6 +23,8 @@ public static class NodeClientIds
         "exchanges-",
         "amqp-links-",
         "amqp-writes-",
+        "rocketmq-links-",
+        "rocketmq-writes-",
         "backup-",
         "schema-reads-",
         "schema-calls-",

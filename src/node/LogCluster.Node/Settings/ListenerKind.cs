@@ -17,6 +17,9 @@ public sealed record ListenerKind(string Key, int DefaultPort, string Purpose)
     /// <summary>The listener kind that this kind depends on, which must be declared first; null for none.</summary>
     public ListenerKind? Requires { get; init; }
 
+    /// <summary>Whether only a cluster requires the port, so that a single development node does not open it.</summary>
+    public bool IsForClusters { get; init; }
+
     /// <summary>Whether the setting enables a feature that must run on all brokers or on none.</summary>
     public bool IsClusterWide { get; init; }
 
