@@ -3,6 +3,7 @@ using LogCluster.Broker.Modules;
 using LogCluster.DeliveryEngine;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
+using LogCluster.RocketMq;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.Broker;
@@ -26,6 +27,7 @@ public sealed class NodeModules
         new([
             new ShareGroupModule(),
             new ExchangeModule(),
+            new RocketMqModule(),
             new AmqpModule(installation),
             new SchemaRegistryModule(),
             new TieringModule(),

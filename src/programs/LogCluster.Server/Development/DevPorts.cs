@@ -15,6 +15,8 @@ internal static class DevPorts
         var listeners = new List<DevListener>();
         foreach (var kind in kinds.Where(kind => !config.IsGiven(kind.Key) && (kind.IsHttp || hasPlaintext)))
         {
+            if (kind.IsForClusters && layout.NodeCount == 1)
+                continue;
             var ids = kind.Requires is null ? layout.Ids : listeners.Find(other => other.Kind == kind.Requires)?.Ids ?? [];
             var listener = new DevListener(kind, FirstPortOf(kind, layout), Ids: []);
             listeners.Add(listener with { Ids = WithFreePort(ids, listener.PortOf, kind.Purpose, warnings) });

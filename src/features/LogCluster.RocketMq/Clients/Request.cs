@@ -1,0 +1,94 @@
+using LogCluster.Core.Buffers;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Clients;
+
+/// <summary>A request in progress, with its sender and the memory that it holds until its response is sent. Not thread-safe.</summary>
+/// <param name="name">The name of the request, for the audit log.</param>
+internal sealed class Request(RocketMqContext node, RemotingClient client, Command command, string name) : IDisposable
+{
+    private MemoryBudget? _pool;
+    private long _deliveryBytes;
+
+    public RemotingClient Client => client;
+
+    public Command Command => command;
+
+    public Sender Sender { get; } = new(client.Connection.Caller, RocketMqContext.ClientId, name);
+
+    public Access Access => node.Services.Authorizer.AccessOf(Sender);
+
+    /// <summary>The sender with its connection, which quotas require.</summary>
+    public Client QuotaClient => new(Sender.Caller, Sender.ClientId, name, client.Connection);
+
+    /// <summary>How long the node may retry the request.</summary>
+    public int RetryMs => command.IsOneWay ? RocketMqContext.OneWayRetryMs : RocketMqContext.RetryMs;
+
+    /// <summary>The reserved memory, excluding deliveries.</summary>
+    public long ReservedBytes { get; private set; }
+
+    private MemoryBudget Deliveries => field ??= node.Budgets.Deliveries.ShareOf(Sender.Caller.Principal);
+
+    public static RemotingException OutOfMemory(MemoryBudget pool) =>
+        new(ResponseCode.Unavailable, $"The memory pool for {pool.Name} is full. Retry later.");
+
+    /// <summary>Checks a permission. Throws <see cref="RemotingException"/> with the missing ACL.</summary>
+    public void Require(AclOperation operation, Resource resource)
+    {
+        if (Access.Check(operation, resource) is not null)
+            throw new RemotingException(
+                ResponseCode.NoPermission,
+                $"{Sender.Caller.Principal} may not {AclWords.Of(operation)} {resource}."
+            );
+    }
+
+    /// <summary>Returns the Kafka name of the group in a field, after one of the checks in <see cref="GroupAccess"/>.</summary>
+    public string Group(Func<Access, string, Fault?> check, string field = "consumerGroup") =>
+        RequireGroup(check, Names.KafkaGroup(command[field]));
+
+    /// <summary>Runs one of the checks in <see cref="GroupAccess"/>, and returns the group.</summary>
+    public string RequireGroup(Func<Access, string, Fault?> check, string group) =>
+        check(Access, group) is { } denial
+            ? throw RemotingException.Of(denial.Code, $"use group/{group} as {Sender.Caller.Principal}")
+            : group;
+
+    /// <summary>Reserves the request's first memory. A pull lasts long, so it is rejected instead of blocking its connection.</summary>
+    public async ValueTask AdmitAsync(long bytes, bool isPull)
+    {
+        _pool = (isPull ? node.Budgets.Clients : node.Budgets.Requests).ShareOf(Sender.Caller.Principal);
+        if (isPull)
+        {
+            Reserve(bytes);
+            return;
+        }
+
+        await _pool.AcquireAsync(bytes, cancellation: client.Connection.Closing);
+        ReservedBytes = bytes;
+    }
+
+    /// <summary>Reserves more memory without waiting, because other requests may wait for the memory that this one holds.</summary>
+    public void Reserve(long bytes) => ReservedBytes += _pool!.TryAcquire(bytes) ? bytes : throw OutOfMemory(_pool);
+
+    /// <summary>Replaces the reservation for messages that the request reads. It holds none while it waits.</summary>
+    public async ValueTask ReserveDeliveryAsync(long bytes)
+    {
+        ReleaseDelivery();
+        await Deliveries.AcquireAsync(bytes, cancellation: client.Connection.Closing);
+        _deliveryBytes = bytes;
+    }
+
+    public void ReleaseDelivery()
+    {
+        if (_deliveryBytes > 0)
+            Deliveries.Release(_deliveryBytes);
+        _deliveryBytes = 0;
+    }
+
+    public void Dispose()
+    {
+        ReleaseDelivery();
+        _pool?.Release(ReservedBytes);
+        ReservedBytes = 0;
+    }
+}

@@ -1,0 +1,152 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Groups;
+using LogCluster.RocketMq.Messages;
+using LogCluster.RocketMq.Partitions;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Topics;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Handlers;
+
+/// <summary>Handles the requests by which tools create, list, inspect, reset and delete consumer groups.</summary>
+internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory topics, QueueReader reader, CoordinatorCalls coordinator)
+{
+    /// <summary>The group settings that have only one supported value, with the alternative to changing them.</summary>
+    private static readonly (string Name, string Value, string Advice)[] FixedSettings =
+    [
+        ("consumeEnable", "true", "use logctl groups pause"),
+        ("retryQueueNums", "1", "a retry topic has one queue"),
+        ("retryMaxTimes", $"{RetryHandler.DefaultRetriesMax}", "set maxReconsumeTimes in the consumer"),
+        ("attributes", "{}", "omit them"),
+    ];
+
+    /// <summary>Handles request 200. Groups have no settings, so it only creates the group.</summary>
+    public async Task<Command> UpdateAsync(Request request)
+    {
+        var group = request.RequireGroup(GroupAccess.CheckGroupCommit, request.Command.ReadJson(ReadConfig));
+        await coordinator.CallAsync<SubscriptionGroupList>(
+            group,
+            new CreateSubscriptionGroup { Group = group, Caller = $"{request.Sender.Caller}" },
+            one => one.ErrorCode
+        );
+        return Command.Success();
+    }
+
+    /// <summary>Handles request 207, which deletes a group without members, and its offsets.</summary>
+    public async Task<Command> DeleteAsync(Request request)
+    {
+        var group = request.Group(GroupAccess.CheckGroupDeletion, field: "groupName");
+        var call = new DeleteSubscriptionGroup { Group = group, Caller = $"{request.Sender.Caller}" };
+        await coordinator.CallAsync<SubscriptionGroupList>(group, call, one =>
+            one.ErrorCode == ErrorCode.GroupIdNotFound ? ErrorCode.None : one.ErrorCode
+        );
+        return Command.Success();
+    }
+
+    /// <summary>Handles request 352.</summary>
+    public async Task<Command> GetConfigAsync(Request request)
+    {
+        var group = request.Group(GroupAccess.CheckGroupDescription, field: "group");
+        return (await coordinator.InspectAsync(group)).Exists
+            ? JsonBodies.Respond(ConfigOf(group))
+            : throw RemotingException.Of(ErrorCode.GroupIdNotFound, $"describe group/{group}");
+    }
+
+    /// <summary>Handles request 201.</summary>
+    public async Task<Command> GetAllConfigsAsync(Request request) =>
+        JsonBodies.Respond(new() { ["subscriptionGroupTable"] = (await coordinator.ListAsync(request)).ToJson(Names.WireGroup, ConfigOf) });
+
+    /// <summary>Handles request 300.</summary>
+    public async Task<Command> ListByTopicAsync(Request request)
+    {
+        var topic = Names.KafkaTopic(request.Command["topic"]);
+        topics.Find(request, topic, AclOperation.Describe);
+        return JsonBodies.Respond(new() { ["groupList"] = (await coordinator.ListAsync(request, topic)).Select(Names.WireGroup).ToJson() });
+    }
+
+    /// <summary>Handles request 208: the committed offset and the end offset of each queue.</summary>
+    public async Task<Command> GetProgressAsync(Request request)
+    {
+        var group = await coordinator.InspectAsync(request.Group(GroupAccess.CheckGroupDescription));
+        var committed = group.Positions.ToDictionary(
+            position => new TopicPartition(position.Topic, position.Partition),
+            position => position.Offset
+        );
+        var named = (request.Command.Optional("topicList") ?? request.Command.Optional("topic"))
+            ?.Split(';', StringSplitOptions.RemoveEmptyEntries)
+            .Select(Names.KafkaTopic);
+        var names = named
+            ?? committed
+                .Keys.Select(queue => queue.Topic)
+                .Intersect(topics.VisibleTo(request).Select(topic => topic.Name), StringComparer.Ordinal);
+        var queues = names
+            .Distinct(StringComparer.Ordinal)
+            .SelectMany(name => topics.QueuesOf(request, name, AclOperation.Describe))
+            .ToList();
+        return JsonBodies.RespondWithOffsetTable(await queues.Select(RowOfAsync).InOrderAsync());
+
+        async Task<(string, int, JsonNode)> RowOfAsync(MessageQueue queue)
+        {
+            var offset = committed.GetValueOrDefault(queue.Key);
+            var last = await reader.LocateAsync(request, queue, offset: offset - 1);
+            return (
+                queue.Topic,
+                queue.Partition,
+                new JsonObject
+                {
+                    ["brokerOffset"] = last.EndOffset,
+                    ["consumerOffset"] = offset,
+                    ["pullOffset"] = offset,
+                    ["lastTimestamp"] = Math.Max(0, last.TimestampMs),
+                }
+            );
+        }
+    }
+
+    /// <summary>Handles request 222, which resets all queues or one queue to a time or an offset. The time -1 means the end.</summary>
+    public async Task<Command> ResetAsync(Request request)
+    {
+        var (command, group) = (request.Command, request.Group(GroupAccess.CheckGroupCommit, field: "group"));
+        var (topic, partition) = (Names.KafkaTopic(command["topic"]), command.Int("queueId", fallback: -1));
+        var (timestampMs, offset) = (command.Long("timestamp", fallback: -1), partition < 0 ? -1 : command.Long("offset", fallback: -1));
+        var queues = partition < 0 ? topics.QueuesOf(request, topic, AclOperation.Read) : [topics.QueueOf(request, AclOperation.Read)];
+        var call = new ResetGroupOffsets
+        {
+            Group = group,
+            Node = node.Self.Value,
+            Caller = $"{request.Sender.Caller}",
+            Command = $"{topic}{(partition < 0 ? "" : $"-{partition}")} to {(offset < 0 ? $"time {timestampMs}" : $"offset {offset}")}",
+            MayAdvance = offset >= 0 || command.Flag("isForce"),
+            Positions = await queues.Where(queue => queue.Exists).Select(FindPositionAsync).InOrderAsync(),
+        };
+        var reset = await coordinator.CallAsync<RocketMqGroup>(group, call, one => one.ErrorCode);
+        return JsonBodies.RespondWithOffsetTable(
+            reset.Positions.Select(position => (position.Topic, position.Partition, (JsonNode)position.Offset))
+        );
+
+        async Task<RocketMqGroup.Position> FindPositionAsync(MessageQueue queue)
+        {
+            var found = await reader.LocateAsync(request, queue, timestampMs);
+            return offset < 0 ? queue.At(found.Offset)
+                : offset >= found.StartOffset && offset <= found.EndOffset ? queue.At(offset)
+                : throw RemotingException.Invalid($"The offsets of {queue} range from {found.StartOffset} to {found.EndOffset}.");
+        }
+    }
+
+    private static string ReadConfig(JsonElement json) =>
+        Array.Find(FixedSettings, setting => json.Text(setting.Name) is { Length: > 0 } value && value != setting.Value)
+            is ({ } name, _, var advice)
+            ? throw RemotingException.Unsupported($"changing {name} of a group; {advice}")
+            : Names.KafkaGroup(json.Text("groupName"));
+
+    private JsonObject ConfigOf(string group) =>
+        new()
+        {
+            ["groupName"] = Names.WireGroup(group),
+            ["consumeEnable"] = !node.Image.IsHeld(group),
+            ["retryQueueNums"] = 1,
+            ["retryMaxTimes"] = RetryHandler.DefaultRetriesMax,
+        };
+}

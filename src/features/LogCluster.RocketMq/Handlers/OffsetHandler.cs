@@ -1,0 +1,85 @@
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Groups;
+using LogCluster.RocketMq.Messages;
+using LogCluster.RocketMq.Partitions;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Topics;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Handlers;
+
+/// <summary>Handles committed offsets, and the offset lookups in one queue.</summary>
+internal sealed class OffsetHandler(
+    RocketMqContext node,
+    TopicDirectory topics,
+    QueueReader reader,
+    LocalGroups groups,
+    CoordinatorCalls coordinator
+)
+{
+    /// <summary>The age up to which a new group reads a queue from its first message, regardless of the client's start position.</summary>
+    private const long YoungQueueMs = 86_400_000;
+
+    /// <summary>Handles request 14. Returns NOT_FOUND if the client should choose its start position.</summary>
+    public async Task<Command> QueryAsync(Request request)
+    {
+        var (group, queue) = (request.Group(GroupAccess.CheckGroupDescription), topics.QueueOf(request, AclOperation.Describe));
+        if (node.Image.IsRestoring(queue.Topic))
+            throw new RemotingException(ResponseCode.Unavailable, $"The topic {queue.Topic} is being restored.");
+        if (groups.Find(group) is { } local)
+        {
+            local.Forget(request.Client, queue);
+            await local.DemandReportAsync();
+        }
+
+        if (await coordinator.FindOffsetAsync(group, queue) is { } committed)
+            return Respond(committed);
+        return request.Command.Flag("setZeroIfNotFound", fallback: true) && await StartsAtZeroAsync(request, queue)
+            ? Respond(0)
+            : new(ResponseCode.NotFound) { Remark = "The group has no committed offset for this queue." };
+    }
+
+    /// <summary>Handles request 15.</summary>
+    public async Task<Command> CommitAsync(Request request)
+    {
+        var (queue, offset) = (topics.QueueOf(request, AclOperation.Read), request.Command.Long("commitOffset"));
+        var group = groups.Enter(request, Names.KafkaGroup(request.Command["consumerGroup"]));
+        group.Commit(
+            request.Client,
+            queue,
+            offset >= 0 ? offset : throw RemotingException.Invalid("The field commitOffset must not be negative.")
+        );
+        await group.FlushAsync();
+        return Command.Success();
+    }
+
+    /// <summary>Handles request 29: the first offset at or after a time or, for the upper boundary, the last one up to it.</summary>
+    public async Task<Command> SearchAsync(Request request)
+    {
+        var isUpper = string.Equals(request.Command.Optional("boundaryType"), "UPPER", StringComparison.OrdinalIgnoreCase);
+        var found = await LocateAsync(request, Math.Clamp(request.Command.Long("timestamp"), 0, long.MaxValue - 1) + (isUpper ? 1 : 0));
+        return Respond(isUpper ? Math.Max(found.StartOffset, found.Offset - 1) : found.Offset);
+    }
+
+    /// <summary>Handles request 30.</summary>
+    public async Task<Command> GetMaxAsync(Request request) => Respond((await LocateAsync(request)).EndOffset);
+
+    /// <summary>Handles request 31.</summary>
+    public async Task<Command> GetMinAsync(Request request) => Respond((await LocateAsync(request)).StartOffset);
+
+    /// <summary>Handles request 32.</summary>
+    public async Task<Command> GetEarliestTimeAsync(Request request) =>
+        new(ResponseCode.Success) { ["timestamp"] = $"{(await LocateAsync(request, timestampMs: 0)).TimestampMs}" };
+
+    private static Command Respond(long offset) => new(ResponseCode.Success) { ["offset"] = $"{offset}" };
+
+    private Task<RecordLocation> LocateAsync(Request request, long timestampMs = -1) =>
+        reader.LocateAsync(request, topics.QueueOf(request, AclOperation.Describe), timestampMs);
+
+    private async Task<bool> StartsAtZeroAsync(Request request, MessageQueue queue) =>
+        RocketMqTopics.IsRetry(queue.Topic)
+        || (
+            await reader.LocateAsync(request, queue, timestampMs: 0) is { StartOffset: 0 } first
+            && (first.TimestampMs < 0 || node.Time.WallClockMs() - first.TimestampMs < YoungQueueMs)
+        );
+}

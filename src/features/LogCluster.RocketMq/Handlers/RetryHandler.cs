@@ -1,0 +1,98 @@
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Groups;
+using LogCluster.RocketMq.Messages;
+using LogCluster.RocketMq.Partitions;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Topics;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Handlers;
+
+/// <summary>
+/// Handles failed deliveries. A message returns to its group through the group's retry topic, after a delay that grows with each attempt.
+/// After the last attempt, it goes to the group's dead-letter topic. The response follows when the copy is stored.
+/// </summary>
+internal sealed class RetryHandler(
+    RocketMqContext node,
+    TopicDirectory topics,
+    TopicProvisioner provisioner,
+    QueueReader reader,
+    MessageStore store,
+    CoordinatorCalls coordinator,
+    LocalGroups groups
+)
+{
+    public const int DefaultRetriesMax = 16;
+
+    /// <summary>The delay level of the first retry: ten seconds.</summary>
+    private const int FirstLevel = 3;
+
+    /// <summary>Handles request 36, which names the message by its physical offset.</summary>
+    public async Task<Command> SendBackAsync(Request request)
+    {
+        var (command, group) = (request.Command, request.Group(GroupAccess.CheckGroupCommit, field: "group"));
+        var position = PhysicalOffset.From(command.Long("offset"));
+        var queue = topics.QueueOf(request, SourceOf(request, group, position), position.Partition, AclOperation.Read);
+        var message = MessageCodec.ReadStored(await reader.ReadOneAsync(request, queue, position.Offset));
+        // The topic may have been recreated or truncated. After an error, the client sends its own copy.
+        if (command.Optional("originMsgId") is { } id && id != message[PropertyNames.UniqueKey] && !IsOffsetId(id, position))
+            throw new RemotingException(ResponseCode.NotFound, $"Offset {position.Offset} of {queue} contains another message.");
+        if (queue.Topic != group + RocketMqTopics.RetrySuffix)
+            message.Properties[PropertyNames.RetryTopic] = Names.WireTopic(queue.Topic);
+        message.Properties.TryAdd(PropertyNames.OriginId, PhysicalOffset.MessageIdOf(request.Client.StoreHost, position.Value));
+        var level = command.Int("delayLevel", fallback: 0) is not 0 and var chosen ? chosen : FirstLevel + (long)message.Attempts;
+        message.Attempts = int.CreateSaturating(message.Attempts + 1L);
+        var isDead = level < 0 || IsExhausted(message, command.Int("maxReconsumeTimes", fallback: -1));
+        await StoreAsync(request, group, message, isDead ? null : (int)Math.Min(level, MessageStore.DelayLevelMax));
+        return Command.Success();
+    }
+
+    /// <summary>Stores a message that a consumer sends to its retry topic. An orderly consumer does so only after its last attempt.</summary>
+    public async Task<long> ResendAsync(Request request, string group, Message message, int level, int retriesMax)
+    {
+        var isDead = IsExhausted(message, retriesMax) || (await coordinator.InspectAsync(group)).HasLocks;
+        return await StoreAsync(request, group, message, isDead ? null : level);
+    }
+
+    private static bool IsExhausted(Message message, int retriesMax) =>
+        message.Attempts > (retriesMax < 0 ? DefaultRetriesMax : retriesMax);
+
+    private static bool IsOffsetId(string id, PhysicalOffset position) =>
+        id.EndsWith($"{position.Value:X16}", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Returns the topic that contains a failed message. The C++ client names none, so its only subscription decides.</summary>
+    private string SourceOf(Request request, string group, PhysicalOffset position)
+    {
+        var named = request.Command.Optional("originTopic") is { } name ? Names.KafkaTopic(name) : null;
+        if (position.IsRetry)
+            return named is not null && RocketMqTopics.IsRetry(named) ? named : group + RocketMqTopics.RetrySuffix;
+        var subscribed = groups.Find(group)?.MemberOf(request.Client)?.Subscriptions.FindAll(one => !RocketMqTopics.IsRetry(one.Topic));
+        return named
+            ?? (
+                subscribed is [var only]
+                    ? only.Topic
+                    : throw RemotingException.Unsupported("a send-back without originTopic from a consumer of several topics")
+            );
+    }
+
+    /// <summary>Stores a retry or a dead letter, and returns its offset.</summary>
+    /// <param name="level">The delay level of the retry; 0 for no delay, and null for a dead letter.</param>
+    private async Task<long> StoreAsync(Request request, string group, Message message, int? level)
+    {
+        var source = message[PropertyNames.RetryTopic] is { } name ? node.Image.FindTopic(Names.KafkaTopic(name)) : null;
+        // A dead letter requires the retry topic too, because a redrive sends it there.
+        var retries = await provisioner.OfGroupAsync(request, group + RocketMqTopics.RetrySuffix, source);
+        if (level > 0)
+            return (await store.DeferAsync(request, retries, partition: 0, message, [(QueueHeaders.DelayLevel, $"{level}")])).Offset;
+        if (level == 0)
+            return await store.AppendAsync(request, retries, partition: 0, [MessageRecords.ToRecord(message)]);
+        var deadLetters = await provisioner.OfGroupAsync(request, group + RocketMqTopics.DeadLetterSuffix, source);
+        var reason = $"group {group} failed to process it in {Plural.Of(message.Attempts, "attempt")}";
+        return await store.AppendAsync(
+            request,
+            deadLetters,
+            partition: 0,
+            [MessageRecords.ToRecord(message, (QueueHeaders.DeadTopic, retries.Name), (QueueHeaders.DeadReason, reason))]
+        );
+    }
+}

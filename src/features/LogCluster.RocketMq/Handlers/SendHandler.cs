@@ -1,0 +1,182 @@
+using System.Globalization;
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Groups;
+using LogCluster.RocketMq.Messages;
+using LogCluster.RocketMq.Partitions;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Topics;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Handlers;
+
+/// <summary>Handles the sends 10, 310 and 320: ordinary, batched, delayed and half messages, and retries that a consumer sends itself.</summary>
+internal sealed class SendHandler(
+    RocketMqContext node,
+    TopicDirectory topics,
+    TopicProvisioner provisioner,
+    MessageStore store,
+    RetryHandler retries,
+    TransactionHandler transactions,
+    ReplyHandler replies
+)
+{
+    private const int PropertyOverheadBytes = 200;
+
+    /// <summary>The end of the year 9999, in Unix milliseconds.</summary>
+    private const long TimeMsMax = 253_402_300_799_999;
+
+    /// <summary>The timer properties in order of precedence. The last is that of the Alibaba Cloud clients.</summary>
+    private static readonly (string Property, string Header, int UnitMs)[] Timers =
+    [
+        ("TIMER_DELAY_SEC", QueueHeaders.DelayMs, 1_000),
+        ("TIMER_DELAY_MS", QueueHeaders.DelayMs, 1),
+        ("TIMER_DELIVER_MS", QueueHeaders.DeliverAt, 1),
+        ("__STARTDELIVERTIME", QueueHeaders.DeliverAt, 1),
+    ];
+
+    private static readonly (string Property, string Feature)[] Unsupported =
+    [
+        ("TIMER_DEL_UNIQKEY", "message recall"),
+        ("INNER_MULTI_DISPATCH", "light message queues"),
+        ("__LITE_TOPIC", "lite topics"),
+        ("_SYS_MSG_PRIORITY_", "message priorities"),
+    ];
+
+    public async Task<Command> SendAsync(Request request)
+    {
+        var header = new SendHeader(request.Command);
+        var name = Names.KafkaTopic(header.Topic);
+        if (RocketMqTopics.IsRetry(name))
+            return await ResendAsync(request, header, name);
+        var topic = await provisioner.ForSendAsync(request, name, header.DefaultQueueCount);
+        var count = topic.Partitions.Count;
+        var partition = MessageQueue
+            .Checked(name, topic.Id, header.QueueId < 0 ? node.NextRandom() % count : header.QueueId, count)
+            .Partition;
+        var messages = Decode(request, header, topics.TargetOf(name).BatchBytesMax, Message.PropertyBytesMax);
+        var deferred = messages
+            .Select(message => (Timing: TakeTiming(message), IsHalf: TakeHalfMark(message)))
+            .Where(one => one.IsHalf || one.Timing.Count > 0)
+            .ToList();
+        if (deferred.Count > 0 && messages.Count > 1)
+            throw RemotingException.Unsupported("delayed and transactional messages in a batch");
+        node.Metrics.OnReceived(messages.Count);
+        replies.Expect(request, name, messages[0]);
+        switch (deferred)
+        {
+            case [(var timing, true)]:
+                var (handle, token) = await transactions.PrepareAsync(request, topic, partition, messages[0], timing);
+                return Respond(request, partition, handle, [token]);
+            case [(var timing, false)]:
+                return RespondPending(request, partition, (await store.DeferAsync(request, topic, partition, messages[0], timing)).Offset);
+            default:
+                var offset = await store.AppendAsync(
+                    request,
+                    topic,
+                    partition,
+                    messages.ConvertAll(message => MessageRecords.ToRecord(message))
+                );
+                return Respond(
+                    request,
+                    partition,
+                    offset,
+                    messages.Select((_, index) => new PhysicalOffset(false, partition, offset + index).Value)
+                );
+        }
+    }
+
+    /// <summary>Builds the response to a send.</summary>
+    /// <param name="positions">The physical offset of each message.</param>
+    public static Command Respond(Request request, int partition, long queueOffset, IEnumerable<long> positions) =>
+        new(ResponseCode.Success)
+        {
+            ["msgId"] = string.Join(',', positions.Select(position => PhysicalOffset.MessageIdOf(request.Client.StoreHost, position))),
+            ["queueId"] = $"{partition}",
+            ["queueOffset"] = $"{queueOffset}",
+            [PropertyNames.Region] = MessageCodec.Region,
+            ["TRACE_ON"] = "true",
+        };
+
+    /// <summary>Builds the response for a message that has no position in its topic.</summary>
+    public static Command RespondPending(Request request, int partition, long offset) =>
+        Respond(request, partition, offset, [new PhysicalOffset(false, PhysicalOffset.PendingPartition, offset).Value]);
+
+    /// <summary>Returns a numeric property; null if it is missing.</summary>
+    public static long? NumberOf(Message message, string property) =>
+        message[property] is not { } text ? null
+        : long.TryParse(text, CultureInfo.InvariantCulture, out var number) ? number
+        : throw new RemotingException(ResponseCode.MessageIllegal, $"The property {property} must be an integer.");
+
+    private static List<Message> Decode(Request request, SendHeader header, int bytesMax, int propertyBytesMax)
+    {
+        var body = BodyCompression.Decompress(
+            request.Command.Body,
+            header.SystemFlags,
+            Math.Min(bytesMax, CommandCodec.FrameBytesMax),
+            bytes => request.Reserve(2 * bytes)
+        );
+        if (body.Length > bytesMax)
+            throw RemotingException.Of(ErrorCode.MessageTooLarge, "store the message");
+        var (bornMs, attempts) = (header.BornMs, header.Attempts);
+        if (header.IsBatch)
+            return MessageCodec.ReadBatch(body, Complete);
+        var single = new Message
+        {
+            Body = body,
+            Flag = header.Flag,
+            Properties = MessageCodec.ReadProperties(header.Properties),
+        };
+        Complete(single);
+        return [single];
+
+        void Complete(Message message)
+        {
+            if (message.PropertyBytes > propertyBytesMax)
+                throw new RemotingException(ResponseCode.MessageIllegal, $"The properties of a message exceed {propertyBytesMax} bytes.");
+            if (Array.Find(Unsupported, one => message[one.Property] is not null).Feature is { } feature)
+                throw RemotingException.Unsupported(feature);
+            request.Reserve(Message.OverheadBytes + (message.Properties.Count * PropertyOverheadBytes));
+            (message.BornMs, message.BornHost, message.Attempts) = (bornMs, request.Client.BornHost, attempts);
+        }
+    }
+
+    /// <summary>Removes the delay level, so that forwarding the delivered message does not delay it again.</summary>
+    private static int TakeLevel(Message message)
+    {
+        var level = NumberOf(message, PropertyNames.DelayLevel) ?? 0;
+        message.Properties.Remove(PropertyNames.DelayLevel);
+        return (int)Math.Clamp(level, 0, MessageStore.DelayLevelMax);
+    }
+
+    private static bool TakeHalfMark(Message message) =>
+        message.Properties.Remove(PropertyNames.IsHalfMessage, out var value) && value.Equals("true", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Returns the exchange header for a message's delay or timer; none if the message is due now.</summary>
+    private static List<(string, string)> TakeTiming(Message message)
+    {
+        if (TakeLevel(message) is > 0 and var level)
+            return [(QueueHeaders.DelayLevel, $"{level}")];
+        foreach (var (property, header, unitMs) in Timers)
+        {
+            if (NumberOf(message, property) is > 0 and var time)
+                return time <= TimeMsMax / unitMs
+                    ? [(header, $"{time * unitMs}")]
+                    : throw new RemotingException(ResponseCode.MessageIllegal, $"The property {property} is out of range.");
+        }
+
+        return [];
+    }
+
+    private async Task<Command> ResendAsync(Request request, SendHeader header, string retryTopic)
+    {
+        var group = request.RequireGroup(GroupAccess.CheckGroupCommit, RocketMqTopics.GroupOf(retryTopic)!);
+        if (Decode(request, header, CommandCodec.FrameBytesMax, Message.RetriedPropertyBytesMax) is not [var message])
+            throw RemotingException.Unsupported("batches for a retry topic");
+        TakeHalfMark(message);
+        return RespondPending(
+            request,
+            partition: 0,
+            await retries.ResendAsync(request, group, message, TakeLevel(message), header.RetriesMax)
+        );
+    }
+}

@@ -1,0 +1,62 @@
+using System.Text;
+using LogCluster.Rules.Selectors;
+
+namespace LogCluster.RocketMq.Messages;
+
+/// <summary>Selects messages by tag, by an SQL92 expression, or by key. Not thread-safe.</summary>
+internal sealed class MessageFilter
+{
+    public const string TagType = "TAG";
+    public const string SqlType = "SQL92";
+
+    /// <summary>The filter type of lookups, which matches one of the keys or the message id. Clients cannot subscribe with it.</summary>
+    public const string KeyType = "KEY";
+
+    private const int BytesMax = short.MaxValue;
+
+    private readonly Func<Message, bool> _matches;
+
+    /// <summary>Parses an expression. An empty tag expression matches every message.</summary>
+    /// <exception cref="FormatException">The expression is invalid or too long.</exception>
+    public MessageFilter(string type, string expression)
+    {
+        if (Encoding.UTF8.GetByteCount(expression) > BytesMax)
+            throw new FormatException($"the expression has more than {BytesMax} bytes");
+        _matches = type switch
+        {
+            SqlType => BySelector(MessageSelector.Parse(expression, SelectorDialect.RocketMq) ?? throw new FormatException("it is empty")),
+            KeyType => message =>
+                message[PropertyNames.UniqueKey] == expression || message[PropertyNames.Keys]?.Split(' ').Contains(expression) == true,
+            _ => ByTags(TagsOf(expression)),
+        };
+    }
+
+    /// <summary>The work of all SQL92 evaluations so far, in steps of about ten nanoseconds.</summary>
+    public long Steps { get; private set; }
+
+    public bool Matches(Message message) => _matches(message);
+
+    /// <summary>Returns the tags of a tag expression; none if it matches every message.</summary>
+    public static HashSet<string> TagsOf(string expression) =>
+        expression.Trim() is "" or "*" ? []
+        : expression.Split("||", StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) is [_, ..] tags ? [.. tags]
+        : throw new FormatException("it names no tag");
+
+    private static Func<Message, bool> ByTags(HashSet<string> tags) =>
+        message => tags.Count == 0 || tags.Contains(message[PropertyNames.Tags] ?? "");
+
+    private Func<Message, bool> BySelector(MessageSelector selector) =>
+        message =>
+        {
+            // An abandoned evaluation would skip the message. The size limits bound one evaluation, and the reader bounds their sum.
+            var input = new Input(message) { StepsMax = long.MaxValue };
+            var matches = selector.Matches(input);
+            Steps += input.Steps;
+            return matches;
+        };
+
+    private sealed class Input(Message message) : SelectorInput
+    {
+        protected override object? Read(string identifier) => message[identifier];
+    }
+}

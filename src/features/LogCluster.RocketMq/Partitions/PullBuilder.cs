@@ -1,0 +1,72 @@
+using LogCluster.Core.Wire;
+using LogCluster.RocketMq.Messages;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Partitions;
+
+/// <summary>
+/// Filters and encodes the messages of one pull, within its limits. Invariant: every matching message between the requested offset and
+/// the next offset is in the response. Not thread-safe.
+/// </summary>
+internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisposable
+{
+    private const int ScannedBytesMax = 1 << 20;
+    private const int FilterStepsMax = 1_000_000;
+
+    private readonly MessageFilter _filter = new(pull.FilterType, pull.Filter);
+    private readonly WireWriter _messages = new();
+
+    public PulledMessages Response { get; } = new() { NextOffset = pull.Offset };
+
+    public bool IsFull =>
+        Response.Count >= pull.CountMax
+        || Response.NeededBytes > 0
+        || Response.NextOffset >= pull.EndOffset
+        || Response.ScannedBytes >= ScannedBytesMax
+        || _filter.Steps >= FilterStepsMax;
+
+    public void Add(IEnumerable<DecodedRange> ranges)
+    {
+        foreach (var range in ranges)
+        {
+            Invariant.Check(range.FromOffset <= Response.NextOffset);
+            if (!range.Messages.TrueForAll(message => message.Offset < Response.NextOffset || TryAdd(message)))
+                return;
+            Response.NextOffset = Math.Max(Response.NextOffset, range.NextOffset);
+            if (IsFull)
+                return;
+        }
+    }
+
+    public PulledMessages Build()
+    {
+        Invariant.Check(Response.NextOffset - pull.Offset >= Response.Count && _messages.Position <= pull.BytesMax);
+        Response.Messages = _messages.WrittenSpan.ToArray();
+        return Response;
+    }
+
+    public void Dispose() => _messages.Dispose();
+
+    private bool TryAdd(Message message)
+    {
+        Response.NextOffset = message.Offset;
+        if (IsFull)
+            return false;
+        var size = codec.SizeOf(message);
+        if (_filter.Matches(message))
+        {
+            if (size > pull.BytesMax - _messages.Position)
+            {
+                Response.NeededBytes = size;
+                return false;
+            }
+
+            codec.Write(_messages, message);
+            Response.Count++;
+        }
+
+        Response.ScannedBytes += size;
+        Response.NextOffset++;
+        return true;
+    }
+}

@@ -1,0 +1,154 @@
+using LogCluster.Core.Buffers;
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Partitions;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Wire;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.RocketMq;
+
+/// <summary>
+/// Reads the requests of one connection. It verifies each signature, reserves memory, and starts the handler. Handlers start in request
+/// order, and respond in any order. A request holds its memory until its response is sent, so a client that does not read is not read.
+/// </summary>
+internal sealed class RemotingSession(RocketMqContext node, RemotingClient client, RequestTable handlers, Action onEnded) : IFrameSession
+{
+    /// <summary>The estimated memory of a request without its frame.</summary>
+    private const int OverheadBytes = (2 << 10) + QueueReader.UnreservedBytes;
+
+    private const int PullsMax = 20_000;
+    private const int UnsentBytesMax = 8 << 20;
+
+    /// <summary>The memory of this connection's open requests, excluding pulls. It is far smaller than the pool that they share.</summary>
+    private readonly MemoryBudget _open = new("connection", Math.Min(16 << 20, node.Budgets.Requests.LimitBytes / 8));
+
+    private int _pullCount;
+
+    private Connection Connection => client.Connection;
+
+    public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
+    {
+        var command = CommandCodec.Read(frame);
+        if (command.IsResponse)
+        {
+            client.Complete(command.Id, command);
+            return;
+        }
+
+        await AuthenticateAsync(command);
+        client.OnRequest(command);
+        var handler = handlers[(RequestCode)command.Code];
+        var request = new Request(node, client, command, handler.Name);
+        try
+        {
+            await WaitForRoomAsync();
+            if (IsPull(command) && _pullCount >= PullsMax)
+                throw new RemotingException(ResponseCode.Unavailable, $"A connection may have at most {PullsMax} open pulls.");
+            await request.AdmitAsync(OverheadBytes + (2L * frame.Length), IsPull(command));
+        }
+        catch (RemotingException e)
+        {
+            await RespondAsync(command, Reject(command, e));
+            return;
+        }
+        catch (OperationCanceledException e)
+        {
+            throw new IOException("The connection was closed while its request waited for memory.", e);
+        }
+
+        command.Body = command.Body.ToArray();
+        _ = ServeAsync(request, handler);
+    }
+
+    public void OnEnded() => onEnded();
+
+    private static bool IsPull(Command command) => (RequestCode)command.Code is RequestCode.Pull or RequestCode.LitePull;
+
+    private async ValueTask AuthenticateAsync(Command command)
+    {
+        var outcome = await Connection.VerifySignatureAsync(command.Optional(Signature.AccessKeyField) ?? "", command.IsSignedWith);
+        if (outcome is LoginOutcome.Admitted or LoginOutcome.NotRequired)
+            return;
+        var rejection =
+            outcome == LoginOutcome.Withheld
+                ? new RemotingException(ResponseCode.Unavailable, AuthenticationThrottle.RetryAdvice)
+                : new(ResponseCode.NoPermission, "Authentication failed: each request requires the signature of a valid access key.");
+        await RespondAsync(command, Reject(command, rejection));
+        throw new IOException(rejection.Message);
+    }
+
+    private async ValueTask WaitForRoomAsync()
+    {
+        if (Connection.Mute.IsOn)
+            await Connection.Mute.WaitAsync(Connection);
+        if (Connection.UnsentBytes > UnsentBytesMax)
+            await Connection.WaitUntilSentAsync();
+        await _open.AcquireAsync(0, cancellation: Connection.Closing);
+    }
+
+    private async Task ServeAsync(Request request, RequestHandler handler)
+    {
+        var pulls = IsPull(request.Command) ? 1 : 0;
+        var handling = HandleAsync(request, handler);
+        // By now the handler has usually decompressed its messages.
+        var bytes = pulls == 0 ? request.ReservedBytes : 0;
+        Interlocked.Add(ref _pullCount, pulls);
+        _open.Charge(bytes);
+        try
+        {
+            await RespondAsync(request.Command, await handling);
+        }
+        catch (Exception e)
+        {
+            if (e is not OperationCanceledException || !client.IsClosed)
+                node.Report(e);
+            Connection.Dispose();
+        }
+        finally
+        {
+            request.Dispose();
+            Interlocked.Add(ref _pullCount, -pulls);
+            _open.Release(bytes);
+        }
+    }
+
+    private async Task<Command?> HandleAsync(Request request, RequestHandler handler)
+    {
+        try
+        {
+            if (node.Image.FindObstacle(ReleaseLevel.V012) is { } obstacle)
+                throw new RemotingException(ResponseCode.Unavailable, $"The RocketMQ protocol is unavailable, because {obstacle}.");
+            var response = await handler.HandleAsync(request);
+            node.Metrics.OnRequest((RequestCode)request.Command.Code, (ResponseCode)response.Code);
+            return response;
+        }
+        catch (RemotingException e)
+        {
+            return Reject(request.Command, e);
+        }
+    }
+
+    /// <summary>
+    /// Returns an error response, or logs the error if the client cannot get one. An offset query gets none, because Java 4 clients treat
+    /// any error as a missing offset, and skip to the end of the queue.
+    /// </summary>
+    private Command? Reject(Command request, RemotingException error)
+    {
+        var code = (RequestCode)request.Code;
+        node.Metrics.OnRequest(code, error.Code);
+        if (!request.IsOneWay && code != RequestCode.QueryOffset)
+            return new(error.Code) { Remark = error.Message };
+        // Clients repeat their commits every five seconds.
+        if (code != RequestCode.CommitOffset || error.Code is not (ResponseCode.Unavailable or ResponseCode.TopicNotFound))
+            node.Logger.LogRocketMqRequestDropped($"{code}", $"{Connection.Caller}", error.Message);
+        return null;
+    }
+
+    private async ValueTask RespondAsync(Command request, Command? response)
+    {
+        if (response is null || request.IsOneWay)
+            return;
+        (response.Id, response.IsBinary, response.Version) = (request.Id, request.IsBinary, request.Version);
+        await Connection.PushAsync(CommandCodec.Write(response));
+    }
+}

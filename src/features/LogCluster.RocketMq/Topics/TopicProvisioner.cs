@@ -1,0 +1,137 @@
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.RocketMq.Clients;
+using LogCluster.RocketMq.Runtime;
+using LogCluster.RocketMq.Wire;
+
+namespace LogCluster.RocketMq.Topics;
+
+/// <summary>
+/// Creates topics for clients, and the managed topics on first use. Concurrent requests for one topic share a controller call. Throws
+/// <see cref="RemotingException"/>. Thread-safe.
+/// </summary>
+internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topics)
+{
+    /// <summary>The queue count in the route of the default topic, which limits automatically created topics.</summary>
+    public const int DefaultQueuesMax = 8;
+
+    /// <summary>Fits RocketMQ's default limits: a body of 4 MiB, and 32 kB of properties with their record overhead.</summary>
+    private const int MessageBytesMax = (4 << 20) + (256 << 10);
+
+    private const int CheckIntervalMs = 30_000;
+    private const int DayMs = 86_400_000;
+
+    /// <summary>The settings that make a managed topic as durable as the topic whose messages it stores.</summary>
+    private static readonly string[] InheritedKeys =
+    [
+        "flush.policy",
+        "flush.messages",
+        "min.insync.replicas",
+        "unclean.leader.election.enable",
+    ];
+
+    private readonly Dictionary<string, Task<TopicImage>> _creating = new(StringComparer.Ordinal);
+
+    /// <summary>Creates a topic with the caller's permissions. It may already exist, with another queue count.</summary>
+    public Task<TopicImage> CreateAsync(Request request, string name, int queueCount) =>
+        request.Access.CheckCreation(name) is { } denial
+            ? throw RemotingException.Of(denial.Code, $"create topic/{name} as {request.Sender.Caller.Principal}")
+            : CreateOnceAsync(Plan(name, queueCount, MessageBytesMax), request.Sender);
+
+    /// <summary>Returns a topic that the caller may write to, and creates it if the configuration allows that.</summary>
+    public async ValueTask<TopicImage> ForSendAsync(Request request, string name, int queueCount) =>
+        RocketMqTopics.GroupOf(name) is not null ? await OfGroupAsync(request, name, source: null)
+        : topics.Find(request, name, AclOperation.Write) is { } found ? found
+        : name == Names.TraceTopic ? await CreateOnceAsync(Plan(name, 1, MessageBytesMax), sender: null)
+        : node.Config.AutoCreateTopicsEnable && name != Names.DefaultTopic
+            ? await CreateAsync(request, name, Math.Clamp(queueCount, 1, DefaultQueuesMax))
+        : throw TopicDirectory.NotFound(name);
+
+    /// <summary>Returns a retry or dead-letter topic that the caller may write to.</summary>
+    /// <param name="source">The topic whose durability a new topic inherits; null for the cluster defaults.</param>
+    public async ValueTask<TopicImage> OfGroupAsync(Request request, string name, TopicImage? source)
+    {
+        if (topics.Find(request, name, AclOperation.Write) is { } found)
+            return found;
+        await CreateOnceAsync(PlanManaged(name, source), sender: null);
+        // Somebody else may have created an ordinary topic of this name.
+        return topics.Find(request, name, AclOperation.Write) ?? throw TopicDirectory.NotFound(name);
+    }
+
+    /// <summary>Returns the exchange of a topic. The caller has checked WRITE on that topic.</summary>
+    public async ValueTask<TopicImage> ExchangeOfAsync(TopicImage target)
+    {
+        var name = target.Name + RocketMqTopics.ExchangeSuffix;
+        if (node.Image.FindTopic(name) is null)
+        {
+            (string, string)[] settings =
+            [
+                (ExchangeSettings.TypeKey, "fanout"),
+                (ExchangeSettings.BindingsKey, target.Name),
+                ("exchange.check.interval.ms", $"{CheckIntervalMs}"),
+                ("exchange.check.attempts", $"{DayMs / CheckIntervalMs}"),
+                // Retention spares pending messages.
+                ("retention.ms", $"{DayMs / 24}"),
+            ];
+            await CreateOnceAsync(PlanManaged(name, target, settings), sender: null);
+        }
+
+        return RocketMqResources.ExchangeOf(target.Name, node.Image)
+            ?? throw new RemotingException(
+                ResponseCode.SystemError,
+                $"Cannot delay the message, because a client has created the topic {name}. Delete that topic."
+            );
+    }
+
+    private static CreateTopicsRequest.CreatableTopic Plan(
+        string name,
+        int queueCount,
+        int messageBytesMax,
+        params IEnumerable<(string Key, string Value)> settings
+    )
+    {
+        var topic = TopicCreator.WithDefaults(name);
+        topic.NumPartitions = queueCount;
+        // Compaction by default would discard messages with equal keys.
+        foreach (var (key, value) in settings.Append(("cleanup.policy", "delete")).Append(("max.message.bytes", $"{messageBytesMax}")))
+            topic.Configs.Add(new() { Name = key, Value = value });
+        return topic;
+    }
+
+    private CreateTopicsRequest.CreatableTopic PlanManaged(string name, TopicImage? source, params IEnumerable<(string, string)> settings)
+    {
+        var topic = Plan(name, queueCount: 1, CommandCodec.FrameBytesMax, settings.Append((RocketMqTopics.ManagedKey, "true")));
+        if (source is null)
+            return topic;
+        var replicas = source.Partitions[0].Replicas.Length - source.Partitions[0].RemovingReplicas.Length;
+        topic.ReplicationFactor = (short)Math.Max(replicas, Math.Min(node.Config.DefaultReplicationFactor, node.Image.Brokers.Count));
+        foreach (var (key, value) in node.Image.ConfigsOf(ConfigResource.Topic(source.Name)).Where(one => InheritedKeys.Contains(one.Key)))
+            topic.Configs.Add(new() { Name = key, Value = value });
+        return topic;
+    }
+
+    private Task<TopicImage> CreateOnceAsync(CreateTopicsRequest.CreatableTopic topic, Sender? sender)
+    {
+        lock (_creating)
+            return _creating.TryGetValue(topic.Name, out var running)
+                ? running
+                : _creating[topic.Name] = CallControllerAsync(topic, sender);
+    }
+
+    private async Task<TopicImage> CallControllerAsync(CreateTopicsRequest.CreatableTopic topic, Sender? sender)
+    {
+        await Task.Yield();
+        try
+        {
+            var fault = await node.Services.Topics.TryCreateAsync(topic, sender);
+            return node.Image.FindTopic(topic.Name)
+                ?? throw RemotingException.Of(fault?.Code ?? ErrorCode.RequestTimedOut, $"create the topic {topic.Name}", fault?.Message);
+        }
+        finally
+        {
+            lock (_creating)
+                _creating.Remove(topic.Name);
+        }
+    }
+}
