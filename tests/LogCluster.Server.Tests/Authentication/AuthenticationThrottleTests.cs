@@ -28,19 +28,22 @@ public sealed class AuthenticationThrottleTests
     }
 
     [Fact]
-    public async Task A_name_that_has_authenticated_from_an_address_is_exempt_there_until_it_fails()
+    public async Task Guesses_at_many_existing_users_delay_only_the_user_whose_own_burst_is_exhausted()
     {
         var throttle = new AuthenticationThrottle(new FakeTimeProvider());
-        Assert.True(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
-        Assert.True(await throttle.TryWaitAsync("10.0.0.2", "admin", isWrong: false));
-        for (var i = 0; i < 100; i++)
-            _ = throttle.TryWaitAsync("10.0.0.1", $"stranger-{i}", isWrong: true);
+        for (var i = 0; i < 250; i++)
+        {
+            _ = throttle.TryWaitAsync("10.0.0.1", $"user{i % 50}", isWrong: true);
+            _ = throttle.TryWaitAsync("10.0.0.1", "admin", isWrong: true);
+        }
 
-        Assert.True(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
+        foreach (var user in new[] { "shop", "user0", "user49" })
+        {
+            var attempt = throttle.TryWaitAsync("10.0.0.1", user, isWrong: false);
+            Assert.True(attempt.IsCompleted && await attempt);
+        }
+
         Assert.False(await throttle.TryWaitAsync("10.0.0.1", "admin", isWrong: false));
-        Assert.False(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: true));
-        for (var i = 0; i < 2; i++)
-            Assert.False(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
     }
 
     [Fact]

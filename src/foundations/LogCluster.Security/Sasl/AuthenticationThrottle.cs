@@ -8,15 +8,18 @@ namespace LogCluster.Security.Sasl;
 /// could then lock users out. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Each address has a leaky bucket: a wrong password adds to its debt, and time pays that off. The outcome of a login waits for the debt
-/// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be a
-/// response. Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
-/// A name that has authenticated from the address, and has not failed there since, is exempt.
-/// <para>
-/// A guess at an unknown name cannot succeed, so it must not delay any user. Each address therefore has two buckets. The first counts
-/// only guesses at existing users, and delays every outcome. The second counts all guesses, and delays only failures, so that a failure
-/// does not reveal whether its name exists.
-/// </para>
+/// A wrong password adds to the debt of a leaky bucket, and time pays that off. The outcome of an attempt waits for the debt beyond a
+/// burst, so more connections bring no more guesses. Many users may share an address, so each attempt uses two buckets:
+/// <list type="bullet">
+/// <item>
+/// The bucket of its address and user delays every outcome, because otherwise silence would reveal a wrong password. Guesses at other names
+/// never delay a correct password.
+/// </item>
+/// <item>
+/// The bucket of its address delays only failures, so that a failure does not reveal whether its name exists. Only the names that have
+/// failed wait, until those are so many that all do.
+/// </item>
+/// </list>
 /// </remarks>
 public sealed class AuthenticationThrottle(TimeProvider time)
 {
@@ -27,8 +30,7 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     public const string RetryAdvice = "Too many failed authentication attempts from this address. Retry later.";
 
     private const int NamesMax = 16;
-    private const int AddressesMax = 10_000;
-    private const int ExemptionsMax = 50_000;
+    private const int BucketsMax = 50_000;
 
     private static readonly TimeSpan Cost = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Burst = 10 * Cost;
@@ -39,7 +41,7 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     private readonly long _startedAt = time.GetTimestamp();
     private readonly Dictionary<string, Debt> _debtsForUsers = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Debt> _debtsForAllNames = new(StringComparer.Ordinal);
-    private readonly HashSet<(string Network, string User)> _exempt = [];
+    private readonly Lock _lock = new();
 
     /// <summary>
     /// Records an authentication attempt, and delays its result if necessary. Returns false if the result must be withheld.
@@ -59,44 +61,33 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     /// <summary>Records an attempt and returns its delay.</summary>
     private TimeSpan Record(string network, string user, bool isWrong, bool isKnown)
     {
-        lock (_exempt)
+        var name = StringComparer.Ordinal.GetHashCode(user);
+        lock (_lock)
         {
-            var wasExempt = isWrong ? _exempt.Remove((network, user)) : _exempt.Contains((network, user));
-            if (wasExempt && !isWrong)
-                return TimeSpan.Zero;
-            var name = StringComparer.Ordinal.GetHashCode(user);
-            var delay = isKnown ? Charge(_debtsForUsers, network, name, isWrong, wasExempt) : TimeSpan.Zero;
-            if (isWrong)
-                delay = TimeSpan.FromTicks(Math.Max(delay.Ticks, Charge(_debtsForAllNames, network, name, isWrong, wasExempt).Ticks));
-            // A withheld success earns no exemption, or the next attempt would reveal it.
-            if (isWrong || delay > DelayMax)
-                return delay;
-            if (_exempt.Count == ExemptionsMax)
-                _exempt.Clear();
-            _exempt.Add((network, user));
-            return delay;
+            var ofUser = isKnown ? Charge(_debtsForUsers, $"{network} {name}", name, isWrong) : TimeSpan.Zero;
+            var ofAddress = isWrong ? Charge(_debtsForAllNames, network, name, isWrong) : TimeSpan.Zero;
+            return ofUser > ofAddress ? ofUser : ofAddress;
         }
     }
 
-    private TimeSpan Charge(Dictionary<string, Debt> debts, string network, int name, bool isWrong, bool wasExempt)
+    private TimeSpan Charge(Dictionary<string, Debt> debts, string key, int name, bool isWrong)
     {
         var now = time.GetElapsedTime(_startedAt);
-        if (!debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
+        if (!debts.TryGetValue(key, out var debt) || debt.PaidAt <= now)
         {
             if (!isWrong)
                 return TimeSpan.Zero;
             // A guesser with so many addresses gains little by this, and a bucket for all the rest would slow everybody.
-            if (debts.Count == AddressesMax)
+            if (debts.Count == BucketsMax)
                 debts.Clear();
-            debts[network] = debt = new Debt { PaidAt = now };
+            debts[key] = debt = new Debt { PaidAt = now };
         }
 
         var isSuspect = debt.Names.Count == NamesMax || debt.Names.Contains(name);
         var delay = isSuspect ? debt.PaidAt + Cost - Burst - now : TimeSpan.Zero;
         if (isWrong && !isSuspect)
             debt.Names.Add(name);
-        // A guess at an exempt name always counts, because the correct password would have been accepted.
-        if (isWrong && (wasExempt || delay <= DelayMax))
+        if (isWrong && delay <= DelayMax)
             debt.PaidAt += Cost;
         return delay;
     }
