@@ -224,7 +224,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has suspended time-based retention and compaction, because other nodes do not confirm its clock"
+          summary: "{{ $labels.instance }} has suspended time-based retention, because other nodes do not confirm its clock"
           description: "Synchronize the clocks with NTP, or start the other nodes. Until then, the disks of this broker keep filling."
           command: "logctl health"
 

@@ -63,7 +63,7 @@ public static class FindingText
                     + $"change {f.Listener} in advertised.listeners"
                     + (f.UsesGateway ? " to the load balancer's address" : ", or enable the gateway with logcluster.gateway.listeners"),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
-            Finding.ClockUntrusted f => $"broker {f.Broker} has suspended time-based retention, compaction and offset expiry, "
+            Finding.ClockUntrusted f => $"broker {f.Broker} has suspended time-based retention, tombstone removal and offset expiry, "
                 + $"because {f.Reason}; synchronize the clocks with NTP",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",

@@ -170,6 +170,46 @@ public sealed class ClockSkewTests
         Assert.Equal(isTrusted, clock.IsTrusted);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_dead_peer_never_blocks_compaction_and_only_a_suspect_clock_retains_tombstones(bool hasJumped)
+    {
+        using var trial = new Trial(
+            [1, 2],
+            [],
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "1048576"),
+            ("delete.retention.ms", "1"),
+            ("min.cleanable.dirty.ratio", "0.01")
+        );
+        trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));
+        trial.Cluster.Stop(2);
+        trial.Cluster.Stop(1);
+        if (hasJumped)
+            trial.Machine.ClockSkew = Month;
+        else
+            trial.Machine.Disk.DeleteFile("/data/trusted-time");
+        var meters = trial.Cluster.Meters[1] = new();
+        trial.Cluster.Start(1);
+        Assert.False(trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock.IsTrusted);
+        trial.Cluster.Run(async () =>
+        {
+            await trial.WaitAsync(65);
+            await trial.PutAsync(1, "deleted");
+            await trial.PutAsync(-1, "deleted");
+            for (var i = 0; i < 5; i++)
+            {
+                await trial.PutAsync(600_000);
+                await trial.WaitAsync(4);
+            }
+
+            var small = Batches.ValuesOf((await trial.FetchAsync(0)).Records).Where(value => value.Length < 100);
+            Assert.Equal(hasJumped ? [""] : [], small);
+        });
+        Assert.Equal(hasJumped ? 1 : 0, meters.Read("logcluster.clock.untrusted"));
+    }
+
     [Fact]
     public void A_clock_step_expires_no_transactional_id()
     {

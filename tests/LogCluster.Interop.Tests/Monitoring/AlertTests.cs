@@ -22,6 +22,15 @@ public sealed partial class AlertTests
         await new Tool("promtool", "check", "rules", Path.Combine(Files, "alerts.yaml")).RunAsync();
 
     [Fact]
+    public async Task The_clock_alert_fires_only_for_a_lasting_disagreement() =>
+        await new Tool(
+            "promtool",
+            "test",
+            "rules",
+            Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/Monitoring/clock-alert.yaml")
+        ).RunAsync();
+
+    [Fact]
     public async Task Every_panel_has_data_and_every_alert_fires_for_its_fault()
     {
         var rules = await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml"));

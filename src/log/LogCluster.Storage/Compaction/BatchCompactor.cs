@@ -36,7 +36,7 @@ internal sealed class BatchCompactor(
         var header = view.Header;
         var isOver = IsOver(header);
         // An unlimited retention would overflow to a delete horizon in the past.
-        var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - wallClockMs;
+        var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs < long.MaxValue - wallClockMs;
         var needsHorizon = header.IsControl && isObsolete && lacksHorizon;
         // An empty marker batch would not restore its producer's epoch.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));

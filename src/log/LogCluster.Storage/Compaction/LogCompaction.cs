@@ -17,6 +17,9 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     /// <summary>Returns the offset from which tombstones and markers must remain, because a follower has yet to fetch them.</summary>
     public Func<long> RetainedFromOffset { get; init; } = () => long.MaxValue;
 
+    /// <summary>False removes only superseded and aborted records: no delete horizon is set or reached, and no producer expires.</summary>
+    public bool IsClockTrusted { get; init; } = true;
+
     public long BytesRead { get; private set; }
 
     public long BytesWritten { get; private set; }
@@ -43,11 +46,9 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         if (latest.EndOffset == range.FirstDirtyOffset)
             yield break;
         var transactions = new CompactedTransactions(aborted);
-        var producers = log.GetActiveProducers(wallClockMs).ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, wallClockMs)
-        {
-            RetainedFromOffset = RetainedFromOffset(),
-        };
+        var (nowMs, retentionMs) = IsClockTrusted ? (wallClockMs, log.Config.DeleteRetentionMs) : (0, long.MaxValue);
+        var producers = log.GetActiveProducers(nowMs).ToDictionary(producer => producer.ProducerId);
+        using var compactor = new BatchCompactor(latest, producers, retentionMs, nowMs) { RetainedFromOffset = RetainedFromOffset() };
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (
             var group in SegmentGroups.Of(

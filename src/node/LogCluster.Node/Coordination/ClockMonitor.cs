@@ -91,7 +91,7 @@ public sealed partial class ClockMonitor(
             List<long> offsets = [];
             if (!Clock.IsTrusted || (MonotonicMs - comparedMs >= ComparisonIntervalMs && !IsAlone()))
             {
-                offsets = await CompareAsync();
+                offsets = await CompareAsync(isOverdue: MonotonicMs - trustedMs >= SilenceMsMax);
                 comparedMs = MonotonicMs;
                 if (Clock.RetentionMs is > 0 and var wallClockMs)
                     file.Write(wallClockMs);
@@ -110,9 +110,10 @@ public sealed partial class ClockMonitor(
     }
 
     /// <summary>Updates the clock, and returns the offsets of the nodes that reported their time.</summary>
-    private async Task<List<long>> CompareAsync()
+    /// <param name="isOverdue">Whether to stop waiting for fenced brokers, which may never return.</param>
+    private async Task<List<long>> CompareAsync(bool isOverdue)
     {
-        var peers = replication.Image.Brokers.Values.Where(broker => broker.Id != self && !broker.IsFenced);
+        var peers = replication.Image.Brokers.Values.Where(broker => broker.Id != self && !broker.IsFenced).ToList();
         var nearest = peers.Select(broker => broker.Id).OrderBy(id => id.Value < self.Value).Take(PeersMax);
         var samples = (await nearest.Select(QueryBrokerAsync).InOrderAsync()).OfType<Sample>().ToList();
         var timed = samples.FindAll(sample => sample.OffsetMs is not null);
@@ -121,7 +122,7 @@ public sealed partial class ClockMonitor(
         var offsets = timed.DistinctBy(sample => sample.Node).Select(sample => sample.OffsetMs!.Value).ToList();
         if (offsets.Count > 0)
             Clock.Compare(offsets);
-        else if (samples.Count > 0 && quorum.Raft.IsLeader)
+        else if ((samples.Count > 0 || (isOverdue && peers is [])) && quorum.Raft.IsLeader)
             Clock.ConfirmAssumed();
         return offsets;
     }
@@ -185,7 +186,7 @@ public sealed partial class ClockMonitor(
     [LoggerMessage(
         EventId = EventIds.DeletionSuspended,
         Level = LogLevel.Warning,
-        Message = "This broker has suspended time-based retention, compaction and offset expiry, because {Reason}. "
+        Message = "This broker has suspended time-based retention, tombstone removal and offset expiry, because {Reason}. "
             + "Synchronize the clocks with NTP"
     )]
     private static partial void LogDeletionSuspended(ILogger logger, string reason);
@@ -193,7 +194,7 @@ public sealed partial class ClockMonitor(
     [LoggerMessage(
         EventId = EventIds.DeletionResumed,
         Level = LogLevel.Information,
-        Message = "This broker's clock agrees with the cluster again, so retention, compaction and offset expiry have resumed"
+        Message = "This broker's clock agrees with the cluster again, so retention, tombstone removal and offset expiry have resumed"
     )]
     private static partial void LogDeletionResumed(ILogger logger);
 

@@ -97,7 +97,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         lock (_lock)
         {
-            var wallClockMs = runtime.WallClockMs;
+            var wallClockMs = runtime.Clock.RetentionMs;
             foreach (
                 var over in _failed
                     .Where(failed => failed.Value <= runtime.Time.MonotonicMs() || failed.Key.IsClosed)
@@ -105,7 +105,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
                     .ToList()
             )
                 _failed.Remove(over);
-            if (_busy.Count >= live.Current.LogCleanerThreads || !runtime.Clock.Trusts(wallClockMs))
+            if (_busy.Count >= live.Current.LogCleanerThreads)
                 return null;
             if (TakeDue(wallClockMs) is { } next)
                 return next;
@@ -196,8 +196,6 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     private async Task CompactAsync(Partition partition, CompactionRange range)
     {
         var wallClockMs = runtime.WallClockMs;
-        if (!runtime.Clock.Trusts(wallClockMs))
-            return;
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
         var keysBytesMax =
@@ -206,6 +204,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, wallClockMs)
         {
             Damaged = partition.Faults.ReportDamage,
+            IsClockTrusted = runtime.Clock.Trusts(wallClockMs),
             RetainedFromOffset = partition.FindRetainedFromOffset,
         };
         var (bytes, stepStartedAt) = (0, startedAt);

@@ -28,7 +28,7 @@ public sealed class ClusterClock(TimeProvider time)
     /// </summary>
     public Func<bool> IsAlone { get; set; } = () => false;
 
-    /// <summary>Whether retention, compaction and offset expiry may run now.</summary>
+    /// <summary>Whether retention, tombstone removal and offset expiry may run now.</summary>
     public bool IsTrusted => Trusts(time.WallClockMs());
 
     /// <summary>The current time for retention: the wall clock if it is trusted, or otherwise 0, so that nothing expires.</summary>
