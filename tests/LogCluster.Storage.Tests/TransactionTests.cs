@@ -181,6 +181,81 @@ public sealed class TransactionTests
         Assert.Equal(1, Data(1, 1));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Indexes_that_are_lost_with_their_checksums_are_rebuilt_once(bool crashes)
+    {
+        for (var producer = 1; producer <= 3; producer++)
+        {
+            Data(producer, 0);
+            _test.Log.Roll(_test.NowMs);
+            End(producer, commit: false);
+        }
+
+        var expected = Aborted(0, 6);
+        _test.Reopen();
+        DeleteTransactionFiles(_test);
+        if (crashes)
+            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        else
+            _test.Reopen();
+        Assert.Equal(expected, Aborted(0, 6));
+        _test.Reopen();
+        Assert.Equal(0, _test.Log.RecoveryReport.IndexesRebuilt);
+        Assert.Contains(TransactionIndexChecksums.FileName, _test.Files);
+    }
+
+    [Fact]
+    public void A_damaged_marker_without_an_index_and_checksums_has_an_unknown_outcome()
+    {
+        Data(1, 0);
+        var markerAt = _test.Log.SizeBytes;
+        End(1, commit: false);
+        _test.Log.Roll(_test.NowMs);
+        _test.Reopen();
+        _test.Disk.CorruptByte(_test.Log.View.FileOf(0), (int)markerAt + 70, 4);
+        DeleteTransactionFiles(_test);
+        _test.Reopen();
+        Assert.Equal(new UnknownOutcomes(0, 1), _test.Log.UnknownOutcomes);
+    }
+
+    [Fact]
+    public void Startup_verifies_only_the_tail_of_a_large_log_and_the_scrubber_restores_the_rest()
+    {
+        Data(1, 0);
+        End(1, commit: true);
+        Data(1, 1);
+        Data(2, 0);
+        _test.Log.Roll(_test.NowMs);
+        End(1, commit: false);
+        End(2, commit: false);
+        var expected = Aborted(0, 6);
+        while (_test.Log.SizeBytes < 18 << 20)
+            Assert.True(_test.Append(TestBatch.Of(value: new('x', 500_000))).Succeeded);
+        _test.Log.Roll(_test.NowMs);
+        _test.Reopen();
+        DeleteTransactionFiles(_test);
+        _test.Reopen();
+        Assert.Equal(0, _test.Log.RecoveryReport.IndexesRebuilt);
+
+        List<long> reindexed = [];
+        for (var pass = 0; pass < 2; pass++)
+        {
+            Assert.Equal(_test.Log.SizeBytes, LogScrub.Run(_test.Log, _ => Assert.Fail("No batch is damaged."), reindexed.Add).Sum());
+            Assert.Equal(expected, Aborted(0, 6));
+            _test.Reopen();
+        }
+
+        Assert.Equal([4], reindexed);
+    }
+
+    private static void DeleteTransactionFiles(TestLog test)
+    {
+        foreach (var name in test.Files.Where(name => name.Contains("txnindex", StringComparison.Ordinal)).ToList())
+            test.Disk.DeleteFile(Path.Combine(TestLog.Directory, name));
+    }
+
     [Fact]
     public void An_open_transaction_is_known_after_a_clean_stop()
     {

@@ -113,6 +113,7 @@ public static class EventIds
     public const int RestoreFailed = 3064;
     public const int BackupForked = 3065;
     public const int BackupDamaged = 3066;
+    public const int TransactionIndexRepaired = 3067;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

@@ -351,6 +351,20 @@ public sealed class PartitionLog : IDisposable
             Gapless.Adopt(from, to);
     }
 
+    /// <summary>Adds lost entries to a sealed segment's transaction index. Returns false if it changes nothing.</summary>
+    /// <param name="truncations">The log's truncation count before its batches were read.</param>
+    internal bool TryRestoreAborts(LogSegment segment, List<AbortedTransaction> lost, int truncations)
+    {
+        lock (_local.Sync)
+        {
+            if (lost is [] || !IsUsable || IsMoving || Swaps.Truncations != truncations || !Swaps.Contains(segment))
+                return false;
+            segment.Transactions.Restore(lost);
+            _local.Files.Checksums.Write(View.Segments, hasTransactions: true);
+            return true;
+        }
+    }
+
     /// <summary>Makes the next compaction read the keys of the whole log.</summary>
     internal void ClearCompactedOffset() => _local.CompactedOffset = null;
 

@@ -24,6 +24,9 @@ internal sealed class ProducerStateTable
     /// <summary>The states of all producers, by producer id. The instances never change.</summary>
     public IReadOnlyList<ProducerState> Producers => _producers is null ? [] : [.. _producers.Values.OrderBy(state => state.ProducerId)];
 
+    /// <summary>Whether any known producer has written a transaction to this log.</summary>
+    public bool HasTransactions => Producers.Any(producer => producer.CoordinatorEpoch >= 0 || producer.TransactionFirstOffset is not null);
+
     public ProducerState? Find(long producerId) => _producers?.GetValueOrDefault(producerId);
 
     /// <summary>Checks the next batch of the append, which already has its offsets.</summary>

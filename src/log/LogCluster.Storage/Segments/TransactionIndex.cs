@@ -125,6 +125,17 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         _unwrittenCount = 0;
     }
 
+    /// <summary>Returns whether the index has an entry for the abort marker at this offset.</summary>
+    public bool Contains(long markerOffset) => Entries.AsSpan().BinarySearch(new MarkerOffset(markerOffset)) >= 0;
+
+    /// <summary>Atomically inserts lost entries into the index of a sealed segment, which readers may be using.</summary>
+    public void Restore(IEnumerable<AbortedTransaction> lost)
+    {
+        AbortedTransaction[] merged = [.. Entries.UnionBy(lost, entry => entry.LastOffset).OrderBy(entry => entry.LastOffset)];
+        disk.ReplaceFile(Path, BytesOf(merged));
+        (_content, _unwrittenCount) = (new(merged, merged.Aggregate(0u, Content.ChecksumWith)), 0);
+    }
+
     /// <summary>Deletes all entries before they are rebuilt from the log.</summary>
     public void StartEmpty()
     {

@@ -21,12 +21,13 @@ public sealed class TransactionIndexChecksums
 
     /// <summary>The stored checksums, by the base offset of their segments.</summary>
     private Dictionary<long, long> _stored = [];
+    private bool _exists;
 
     /// <summary>Loads the stored transaction index checksums of a log.</summary>
-    /// <param name="exists">True if the file exists. Most logs have no aborted transaction, and so no file.</param>
+    /// <param name="exists">True if the file exists. Most logs have no transactions, and so no file.</param>
     public TransactionIndexChecksums(IDisk disk, string directory, bool exists)
     {
-        (_disk, _path) = (disk, Path.Combine(directory, FileName));
+        (_disk, _path, _exists) = (disk, Path.Combine(directory, FileName), exists);
         if (!exists || disk.TryReadHint(_path) is not { } text)
             return;
         foreach (var line in CheckpointText.TryParse(text, 2) ?? [])
@@ -63,7 +64,8 @@ public sealed class TransactionIndexChecksums
     }
 
     /// <summary>Writes the file if an index has changed.</summary>
-    internal void Write(LogSegment[] segments)
+    /// <param name="hasTransactions">Whether to create even an empty file, which spares the next startup its verification.</param>
+    internal void Write(LogSegment[] segments, bool hasTransactions)
     {
         try
         {
@@ -73,7 +75,7 @@ public sealed class TransactionIndexChecksums
                     segment => segment.BaseOffset,
                     segment => _incomplete.Contains(segment.BaseOffset) ? Invalid : segment.Transactions.Checksum
                 );
-            if (checksums.Count == _stored.Count && checksums.All(_stored.Contains))
+            if ((_exists || !hasTransactions) && checksums.Count == _stored.Count && checksums.All(_stored.Contains))
                 return;
             Store(checksums);
         }
@@ -87,6 +89,6 @@ public sealed class TransactionIndexChecksums
     {
         var text = CheckpointText.Format([.. checksums.Select(entry => $"{entry.Key} {entry.Value}")]);
         _disk.ReplaceText(_path, text, durable: _incomplete.Count > 0);
-        _stored = checksums;
+        (_stored, _exists) = (checksums, true);
     }
 }

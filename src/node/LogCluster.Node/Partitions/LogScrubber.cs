@@ -1,9 +1,11 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
+using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Partitions;
 
@@ -11,7 +13,7 @@ namespace LogCluster.Node.Partitions;
 /// Scans the sealed segments of all logs in the background, to detect corruption while other replicas still have the records.
 /// <c>logcluster.scrub.bytes.per.second</c> limits the throughput, and 0 disables scrubbing. Started and stopped once.
 /// </summary>
-public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
+public sealed partial class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
     /// <summary>Bytes to read before a pause.</summary>
     private static int StepBytes => Knob.Of(1 << 20);
@@ -74,7 +76,7 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
             return;
         try
         {
-            foreach (var bytes in LogScrub.Run(partition.Log, partition.Faults.ReportDamage))
+            foreach (var bytes in LogScrub.Run(partition.Log, partition.Faults.ReportDamage, OnReindexed))
             {
                 _unpausedBytes += bytes;
                 if (_unpausedBytes < StepBytes)
@@ -89,7 +91,17 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
         {
             // The log was deleted, or too many files are open. The next round reads it again.
         }
+
+        void OnReindexed(long offset) => LogTransactionIndexRepaired(runtime.Logging.Of(LogArea.Storage), partition.TopicPartition, offset);
     }
+
+    [LoggerMessage(
+        EventId = EventIds.TransactionIndexRepaired,
+        Level = LogLevel.Warning,
+        Message = "Restored lost entries in the transaction index of {Partition} at offset {Offset}. "
+            + "Consumers with read_committed may have received aborted records"
+    )]
+    private static partial void LogTransactionIndexRepaired(ILogger logger, TopicPartition partition, long offset);
 
     /// <summary>
     /// Waits until the bytes read since the last pause are within the throughput limit, which may change during the wait.

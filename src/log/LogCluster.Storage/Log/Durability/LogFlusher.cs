@@ -23,7 +23,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             WriteGaplessRange();
             // Startup trusts the indexes of the segments that this flush moves below the recovery point.
             if (log.Files.Unflushed.HasNames)
-                log.Files.Checksums.Write(log.View.Segments);
+                log.Files.Checksums.Write(log.View.Segments, log.Producers.HasTransactions);
             return log.Files.Unflushed.Plan(log.View);
         }
     }
@@ -121,7 +121,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
 
             WriteGaplessRange();
             if (log.HasChanged)
-                log.Files.Checksums.Write(log.View.Segments);
+                log.Files.Checksums.Write(log.View.Segments, log.Producers.HasTransactions);
             log.ChangeOrFail(() => log.Files.Snapshots.WriteIfNewer(log.Producers, log.View.BaseOffset));
         }
     }

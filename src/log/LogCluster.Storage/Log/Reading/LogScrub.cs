@@ -1,7 +1,10 @@
+using LogCluster.Storage.Segments;
+
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Scans a log's sealed segments for corruption, so that they can be repaired while another replica still has the records.
+/// Scans a log's sealed segments for corruption, so that they can be repaired while another replica still has the records. It also
+/// restores lost entries of their transaction indexes.
 /// </summary>
 public static class LogScrub
 {
@@ -10,10 +13,12 @@ public static class LogScrub
     /// opened.
     /// </summary>
     /// <param name="damaged">Receives the offset of a segment's first corrupt batch. The log no longer serves that batch.</param>
-    public static IEnumerable<int> Run(PartitionLog log, Action<long> damaged)
+    /// <param name="reindexed">Receives the base offset of a segment whose transaction index was repaired.</param>
+    public static IEnumerable<int> Run(PartitionLog log, Action<long> damaged, Action<long>? reindexed = null)
     {
         var offset = log.View.BaseOffset;
         var gaplessFrom = offset;
+        var (transactions, truncations, verifiedOffset) = (new TransactionIndexCheck(), log.Swaps.Truncations, offset);
         while (log.IsUsable)
         {
             var view = log.View;
@@ -32,8 +37,18 @@ public static class LogScrub
             try
             {
                 using var checker = new BatchChecker(view, index, 0, segment.BaseOffset, log.LeaderEpochs);
+                // After a skipped or damaged segment, the open transactions are unknown.
+                var isContiguous = segment.BaseOffset == verifiedOffset;
+                List<AbortedTransaction> lost = [];
                 for (var position = 0; !segment.IsRetired && checker.MoveNext(); position = checker.Position)
+                {
+                    if (isContiguous && transactions.FindMissing(segment, checker.Current.View) is { } entry)
+                        lost.Add(entry);
                     yield return checker.Position - position;
+                }
+
+                if (log.TryRestoreAborts(segment, lost, truncations))
+                    reindexed?.Invoke(segment.BaseOffset);
 
                 // Scanning the rest of a deleted segment would take minutes, during which its disk space cannot be freed.
                 if (segment.IsRetired)
@@ -50,6 +65,7 @@ public static class LogScrub
                 if (!checker.IsDamaged && !hasLostItsEnd)
                 {
                     segment.OnChecked(0, checker.Position);
+                    verifiedOffset = isContiguous ? offset : -1;
                 }
                 else if (log.Swaps.Contains(segment))
                 {

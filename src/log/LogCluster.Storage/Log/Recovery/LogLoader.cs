@@ -13,6 +13,9 @@ namespace LogCluster.Storage;
 /// </summary>
 internal sealed class LogLoader
 {
+    /// <summary>How much of a log without index checksums is verified at startup. <see cref="LogScrub"/> verifies the rest.</summary>
+    private const int VerifiedBytesMax = 16 << 20;
+
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly LogConfig _config;
@@ -58,6 +61,8 @@ internal sealed class LogLoader
     {
         var segments = _files.LogOffsets.Select(OpenSegment).ToList();
         var logEndOffset = CheckSegments(segments);
+        if (!_files.HasTransactionIndexChecksums && segments.Count > 0)
+            logEndOffset = VerifyTransactionIndexes(segments, logEndOffset);
         var firstOffset = segments.Count > 0 ? segments[0].BaseOffset : 0;
         // A crash may truncate the log below its start offset. After a clean shutdown that means a damaged checkpoint, which has no
         // checksum.
@@ -162,6 +167,48 @@ internal sealed class LogLoader
         }
 
         return endOffset;
+    }
+
+    /// <summary>
+    /// Rebuilds the transaction indexes that contradict their segments, stores their checksums, and returns the log end offset. It reads
+    /// only the tail of the log, unless an index there has lost entries. A log without transactional producers costs nothing.
+    /// </summary>
+    private long VerifyTransactionIndexes(List<LogSegment> segments, long endOffset)
+    {
+        ReplayProducers(segments, endOffset);
+        if (!_producers.HasTransactions)
+            return endOffset;
+        long leftBytes = VerifiedBytesMax;
+        for (var i = segments.Count - 1; i >= 0 && leftBytes > 0; leftBytes -= segments[i--].SizeBytes)
+        {
+            var segment = segments[i];
+            if (segment.BaseOffset >= _recoveredFrom || _unflushed.Contains(segment) || !MayLackAborts(segment, leftBytes))
+                continue;
+            var knownCount = segment.Transactions.Entries.Count;
+            if (i == segments.Count - 1)
+                (endOffset, _) = Recover(segments, i, long.MaxValue, mayTruncate: true);
+            else
+                Recover(segments, i, segments[i + 1].BaseOffset, mayTruncate: false);
+            if (segment.Transactions.Entries.Count > knownCount)
+                leftBytes = long.MaxValue;
+        }
+
+        _transactionIndexChecksums.Write([.. segments], hasTransactions: true);
+        return endOffset;
+    }
+
+    private static bool MayLackAborts(LogSegment segment, long tailBytes)
+    {
+        try
+        {
+            var position = segment.SizeBytes > tailBytes ? segment.BatchPositionAtMost((int)(segment.SizeBytes - tailBytes)) : 0;
+            return TransactionIndexCheck.MayLackEntries(segment, position);
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            // The log must open with an old segment that cannot be read. The scrubber verifies it later.
+            return false;
+        }
     }
 
     private void ReplayProducers(List<LogSegment> segments, long endOffset)
@@ -347,7 +394,8 @@ internal sealed class LogLoader
         if (_producers.Producers.Min(producer => producer.TransactionFirstOffset) is not { } firstOffset)
             return;
         _transactionIndexChecksums.Invalidate(segment.BaseOffset);
-        _report.UnknownOutcomes = new(_report.UnknownOutcomes?.FirstOffset ?? firstOffset, offset);
+        var known = _report.UnknownOutcomes ?? new(firstOffset, offset);
+        _report.UnknownOutcomes = new(Math.Min(known.FirstOffset, firstOffset), Math.Max(known.DamagedOffset, offset));
     }
 
     private static AbortedTransaction[] KnownAborts(LogSegment segment)
