@@ -66,7 +66,8 @@ public static class QueueText
         };
 
     public static bool IsProblem(QueueInfo queue) =>
-        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Status.IsProblem: true } || LossesOf(queue).Any();
+        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Status.IsProblem: true } or { Diagnosed.Obstacle: not null }
+        || LossesOf(queue).Any();
 
     /// <summary>Returns the shell-quoted command-line arguments that select a queue, including <c>--vhost</c> if required.</summary>
     public static string WordsFor(string name, string host) =>
@@ -103,6 +104,8 @@ public static class QueueText
     /// <summary>Returns the queue-specific status text; null if the general group text also fits.</summary>
     internal static GroupStatusText? Find(DiagnosedGroup diagnosed)
     {
+        if (diagnosed is { Obstacle: { } obstacle, Status.IsProblem: false })
+            return new($"{TitleOf(diagnosed)} cannot forward its dead letters: {obstacle}.", "logctl health");
         var (status, declared) = (diagnosed.Status, diagnosed.Declared);
         var words = WordsFor(declared?.Name ?? diagnosed.Description.Group, declared?.Vhost ?? "");
         var count = PartitionLag.TotalOf(diagnosed.Lags);

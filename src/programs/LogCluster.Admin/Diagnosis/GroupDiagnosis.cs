@@ -68,6 +68,18 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
             group = group with { FannedOutTopic = await BacklogFanOut.FindTopicAsync(admin, group.Description.Group, topics) };
         }
 
+        if (
+            group.Description.IsQueue
+            && group.Status.Partitions.Any(one => one.Condition == Condition.Waiting || one.Sample.WaitingCount > 0)
+        )
+        {
+            var offsets = (await admin.Commits.OfAsync([group.Description]))[0].Values;
+            group = group with
+            {
+                Obstacle = offsets.Select(offset => offset.Queue?.WaitReason?.Text).FirstOrDefault(text => text is not null),
+            };
+        }
+
         switch (group.Status)
         {
             case { Condition: Condition.OpenTransaction, Partitions: [var worst, ..] }:
@@ -104,6 +116,9 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
 
     /// <summary>The figures of the AMQP queue while it is stuck. They distinguish a requeue loop from a hung consumer.</summary>
     public QueueFigures? Figures { get; init; }
+
+    /// <summary>A clause that explains why the queue's dead letters are blocked; null if they are not.</summary>
+    public string? Obstacle { get; init; }
 
     /// <summary>The topic whose fan-out pauses the group; null without one.</summary>
     public string? FannedOutTopic { get; init; }
