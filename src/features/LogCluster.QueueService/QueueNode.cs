@@ -81,7 +81,9 @@ public sealed class QueueNode
         _leaders = new(
             topology,
             provisioner,
-            new(node, topology, _frontend.Writers, delays, new DeadLetterQueueCreator(_frontend).Request),
+            new(node, topology, _frontend.Writers, delays, new DeadLetterQueueCreator(_frontend).Request, host =>
+                DirectSession.CreateDelayQueueAsync(_frontend, host)
+            ),
             _links,
             node
         );
@@ -91,7 +93,7 @@ public sealed class QueueNode
         _transactions.RegisterHandlers();
         _cleaner = new(topology, node);
         node.Transactions.Queues.Register(_transactions);
-        node.Authorizer.QueueStorage.Register(new StorageAccess(node, topology));
+        node.Authorizer.QueueStorage.Register(new QueueStorageGuard(_frontend));
     }
 
     internal AmqpContext Context => _node;
@@ -262,7 +264,13 @@ public sealed class QueueNode
             && _frontend.Connections.Find(queue.Record.Connection) is null
             && !_frontend.Remover.IsDeferred(queue)
         );
-        await orphans.Select(queue => _frontend.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
-        return await _topologyLeader.TidyAsync() && orphans.Count == 0;
+        await orphans.Select(RemoveAsync).InOrderAsync();
+        var isDone = await _frontend.Remover.RemoveAbandonedAsync();
+        return await _topologyLeader.TidyAsync() && isDone && orphans.Count == 0;
+
+        async Task<ChangeResult?> RemoveAsync(AmqpQueue queue) =>
+            await _frontend.Remover.TryDeferAsync(queue)
+                ? null
+                : await _frontend.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id });
     }
 }

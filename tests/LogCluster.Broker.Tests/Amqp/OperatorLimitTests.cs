@@ -1,8 +1,14 @@
+using LogCluster.Admin.Queues;
 using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Publishing;
 using LogCluster.Simulation.Amqp;
+using LogCluster.Wording;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
@@ -152,7 +158,7 @@ public sealed class OperatorLimitTests : RabbitUserFixture
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void An_exclusive_source_is_flushed_when_its_connection_closes(bool byShutdown)
+    public void The_dead_letters_of_an_exclusive_source_outlive_its_connection(bool byShutdown)
     {
         Run(async shop =>
         {
@@ -163,7 +169,7 @@ public sealed class OperatorLimitTests : RabbitUserFixture
         if (byShutdown)
             Node.Restart(true);
         Node.Wait(5);
-        Run(async shop => Assert.Equal(Bodies, await shop.DrainAsync("capped")));
+        Run(async shop => Assert.Equal(Bodies, await DrainSlowlyAsync(shop)));
         Expect(404, "admin", "GET queues/bank/source");
     }
 
@@ -175,7 +181,10 @@ public sealed class OperatorLimitTests : RabbitUserFixture
         string[] many = [.. Enumerable.Range(0, 1_200).Select(n => $"{n}")];
         Run(async shop =>
         {
-            await BlockSourceAsync(shop, many, isExclusive);
+            // Dead letters wait in an exclusive source only for a temporary target on the same node.
+            await shop.DeclareAsync("capped", autoDelete: isExclusive);
+            await shop.FillAsync(await shop.DeclareAsync("source", To("capped", ttlMs: 5_000), isExclusive), many);
+            await WaitAsync(10);
             var error = await Assert.ThrowsAnyAsync<Exception>(() => shop.CallAsync("queue.delete", "source"));
             Assert.Contains("operator policy", error.Message, StringComparison.Ordinal);
             await shop.Client.CloseAsync();
@@ -216,6 +225,160 @@ public sealed class OperatorLimitTests : RabbitUserFixture
             Task<bool> RetryAsync(string body) => publisher.PublishAsync("retry", "", body, Delayed);
         });
 
+    [Fact]
+    public void A_relayed_dead_letter_keeps_its_history_and_the_largest_headers() =>
+        Run(async shop =>
+        {
+            await shop.FillAsync(await shop.DeclareAsync("capped"), Bodies[..Limit]);
+            await shop.DeclareExchangeAsync("dead", "fanout");
+            await shop.BindAsync("capped", "dead");
+            await shop.BindAsync(await shop.DeclareAsync("control"), "dead");
+            await shop.DeclareAsync("source", new() { ["x-dead-letter-exchange"] = "dead", ["x-message-ttl"] = 5_000 }, exclusive: true);
+            for (var bytes = 130_400; bytes < 130_900; bytes += 50)
+                Assert.True(
+                    await shop.PublishAsync("", "source", "big", new() { ["headers"] = new Table { ["h"] = new string('x', bytes) } })
+                );
+            await WaitAsync(20);
+            for (var i = 0; i < Limit; i++)
+                await shop.GetAsync("capped", noAck: true);
+            for (var i = 0; i < 10; i++)
+            {
+                await WaitAsync(1);
+                var (direct, relayed) = ((await shop.GetAsync("control", noAck: true))!, (await shop.GetAsync("capped", noAck: true))!);
+                Assert.Equal(("big", "dead", direct["headers"].Length), (relayed["body"], relayed["exchange"], relayed["headers"].Length));
+            }
+        });
+
+    [Fact]
+    public void An_auto_delete_delayed_exchange_outlives_its_last_binding_until_its_messages_have_moved()
+    {
+        Run(async shop =>
+        {
+            Table type = new() { ["x-delayed-type"] = "fanout" };
+            await shop.CallAsync("exchange.declare", "later", "x-delayed-message", false, true, true, false, false, type);
+            await shop.BindAsync(await shop.DeclareAsync("capped"), "later");
+            Assert.DoesNotContain(
+                false,
+                await Task.WhenAll(Enumerable.Range(0, 1_200).Select(_ => shop.PublishAsync("later", "", "m", Delayed)))
+            );
+            await WaitAsync(5);
+            await shop.CallAsync("queue.unbind", "capped", "later", "");
+            await WaitAsync(10);
+        });
+        Node.Restart();
+        Node.Wait(10);
+        Expect(200, "admin", "GET exchanges/bank/later");
+        var deletion = Node.Call(new DeleteTopicsRequest { TopicNames = ["bank.later-delayed"] }, version: 5);
+        Assert.Equal(ErrorCode.PolicyViolation, deletion.Responses[0].ErrorCode);
+        Cap("\"max-length\":500");
+        Node.Wait(10);
+        Run(async shop => Assert.Equal(1_200, await shop.CountAsync("capped")));
+        Expect(404, "admin", "GET exchanges/bank/later");
+    }
+
+    [Fact]
+    public void Kafka_producers_are_rejected_at_the_limit_and_by_a_blocked_source()
+    {
+        Run(shop => BlockSourceAsync(shop, Bodies));
+        Run(shop => shop.DeclareAsync("capped2"));
+        Assert.Equal(ErrorCode.PolicyViolation, Produce("source", Batches.Of("no")));
+        Assert.Equal(ErrorCode.PolicyViolation, Produce("capped2", Batches.Of(Bodies)));
+        var end = Node.Begin("bank.capped2-queue", "open");
+        for (var attempt = 0; attempt < 2; attempt++)
+            Assert.Equal(ErrorCode.None, Produce("capped2", Batches.Idempotent(999, 0, 0, Bodies[..(Limit - 1)])));
+        Assert.Equal(ErrorCode.PolicyViolation, Produce("capped2", Batches.Of("no")));
+        end(true);
+        Node.Wait(1);
+        Run(async shop => Assert.Equal(Limit, (await shop.DrainAsync("capped2")).Count));
+        Assert.Equal(ErrorCode.None, Produce("capped2", Batches.Of("ok")));
+
+        ErrorCode Produce(string queue, byte[] batch) =>
+            Node.Use(connection => connection.ProduceAsync($"bank.{queue}-queue", batch)).ErrorCode;
+    }
+
+    [Fact]
+    public void An_exchange_topic_waits_for_a_full_queue()
+    {
+        Run(async shop => await shop.FillAsync(await shop.DeclareAsync("capped"), Bodies[..Limit]));
+        Node.Create("detour", ("exchange.type", "fanout"), ("exchange.bindings", "bank.capped-queue"));
+        Node.Use(connection => connection.ProduceAsync("detour", Batches.Of(Bodies[Limit])));
+        Run(async shop => Assert.Equal(Bodies[..(Limit + 1)], await DrainSlowlyAsync(shop)));
+    }
+
+    [Fact]
+    public void A_cycle_that_multiplies_messages_stops_until_it_is_unbound_and_loses_none() =>
+        Run(async shop =>
+        {
+            string[] queues = ["capped", "capped2"];
+            await DeclareFanoutCycleAsync(shop, queues);
+            var rejectedCount = await SettleAllAsync(queues, rejects: true);
+            Assert.InRange(rejectedCount, CycleBreaker.BacklogMax, 8 * CycleBreaker.BacklogMax);
+            Assert.False(await shop.PublishAsync("", "capped", "no"));
+            Assert.Contains("dead-letter cycle", await DescribeAsync("capped"), StringComparison.Ordinal);
+
+            // One message and two copies per routed letter were rejected, so half of the rejected letters are paused.
+            await shop.CallAsync("queue.unbind", "capped2", "dead", "");
+            Assert.Equal((rejectedCount + 1) / 2, await SettleAllAsync(queues, rejects: false));
+            Assert.True(await shop.PublishAsync("", "capped", "ok"));
+        });
+
+    [Fact]
+    public void A_cycle_that_copies_messages_to_a_full_queue_resumes_when_that_queue_is_consumed() =>
+        Run(async shop =>
+        {
+            await DeclareFanoutCycleAsync(shop, ["work", "capped"]);
+            var rejectedCount = await SettleAllAsync(["work"], rejects: true);
+            Assert.InRange(rejectedCount, CycleBreaker.BacklogMax, 2 * CycleBreaker.BacklogMax);
+            Assert.Equal(rejectedCount, await SettleAllAsync(["capped"], rejects: false));
+            Assert.Equal(1, await shop.CountAsync("work"));
+        });
+
+    [Fact]
+    public void The_status_of_a_blocked_source_names_its_full_target() =>
+        Run(async shop =>
+        {
+            await BlockSourceAsync(shop, Bodies);
+            await WaitAsync(35);
+            Assert.Contains(
+                "cannot forward its dead letters: target bank.capped-queue",
+                await DescribeAsync("source"),
+                StringComparison.Ordinal
+            );
+        });
+
+    private async Task<string> DescribeAsync(string queue)
+    {
+        using var admin = Node.Broker.OpenAdmin("admin");
+        return QueueText.DiagnosisOf(await new QueueSurvey(admin, default).RequireAsync(queue, "bank")).Sentence;
+    }
+
+    /// <summary>Declares queues that dead-letter to all of them, and publishes one message to the first.</summary>
+    private static async Task DeclareFanoutCycleAsync(AmqpChannel shop, string[] queues)
+    {
+        await shop.DeclareExchangeAsync("dead", "fanout");
+        foreach (var queue in queues)
+            await shop.BindAsync(await shop.DeclareAsync(queue, new() { ["x-dead-letter-exchange"] = "dead" }), "dead");
+        await shop.FillAsync(queues[0], "poison");
+    }
+
+    /// <summary>Rejects or acknowledges deliveries until no more arrive, and returns their number.</summary>
+    private async Task<int> SettleAllAsync(string[] queues, bool rejects)
+    {
+        var (worker, count) = (await OpenAsync("bank"), 0);
+        foreach (var queue in queues)
+            await worker.ConsumeAsync(queue, prefetch: 20);
+        for (; count < 10_000 && await worker.NextAsync(TimeSpan.FromSeconds(5)) is { } delivery; count++)
+        {
+            if (rejects)
+                worker.Reject(delivery, requeue: false);
+            else
+                worker.Ack(delivery);
+        }
+
+        await worker.CloseAsync();
+        return count;
+    }
+
     /// <summary>Declares the exchange "retry", whose messages reach the queue "capped" after two seconds.</summary>
     private static async Task DeclareRetryExchangeAsync(AmqpChannel shop, bool isDelayed)
     {
@@ -231,7 +394,7 @@ public sealed class OperatorLimitTests : RabbitUserFixture
         await WaitAsync(10);
     }
 
-    private static Table To(string queue, int? ttlMs)
+    internal static Table To(string queue, int? ttlMs)
     {
         Table arguments = new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = queue };
         return ttlMs is null ? arguments : new(arguments) { ["x-message-ttl"] = ttlMs };

@@ -27,7 +27,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
     /// <summary>The users who may do everything: the superuser, and one with ACLs for the whole virtual host.</summary>
     private static readonly string[] Unrestricted = ["admin", "tenant"];
 
-    /// <summary>The users with RabbitMQ permissions. <see cref="CreateUsers"/> adds the restrictions of the last three.</summary>
+    /// <summary>The users with RabbitMQ permissions. <see cref="CreateUsers"/> adds the restrictions of the last four.</summary>
     private static readonly (string Name, string Tags, string Configure, string Write, string Read)[] Users =
     [
         ("outsider", "", "^other", "^other", "^other"),
@@ -39,13 +39,14 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
         ("app", "", ".*", ".*", ".*"),
         ("public", "management", ".*", ".*", ".*"),
         ("blocked", "management", ".*", ".*", ".*"),
+        ("blockedtenant", "management", "", "", ""),
         ("denied", "management", ".*", ".*", ".*"),
     ];
 
     /// <summary>The users who may run each operation, besides the <see cref="Unrestricted"/>.</summary>
     private static readonly (QueueOperation Operation, string Name, string Allowed)[] Rules =
     [
-        (List, "jobs", "viewer boss reader writer owner app public blocked"),
+        (List, "jobs", "viewer boss reader writer owner app public blocked blockedtenant"),
         (Declare, "fresh", "owner app public"),
         (Bind, "jobs", "writer owner app public"),
         (Publish, "jobs", "writer owner app public"),
@@ -141,6 +142,19 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
     }
 
     [Fact]
+    public void A_locked_virtual_host_rejects_Kafka_clients_only_for_its_queues()
+    {
+        CreateUsers(QueuePath.Kafka);
+        Node.Broker.Run(CreateResourcesAsync);
+        Node.Create("bank.plain-queue");
+        Expect(204, "admin", "PUT vhost-limits/bank/max-connections", """{"value":0}""");
+        Node.As("tenant", () => Assert.Equal((ErrorCode.TopicAuthorizationFailed, ErrorCode.None), (Produce("parked"), Produce("plain"))));
+        Assert.Equal(ErrorCode.None, Produce("parked"));
+
+        ErrorCode Produce(string name) => Node.Use(connection => connection.ProduceAsync($"bank.{name}-queue", Batches.Of("a"))).ErrorCode;
+    }
+
+    [Fact]
     public void Every_protocol_and_internal_call_of_users_is_a_path()
     {
         var protocols = typeof(BrokerNode)
@@ -205,10 +219,12 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
         }
 
         Put("topic-permissions/bank", "public", """{"exchange":"amq.topic","write":"^public","read":"^public"}""");
-        Expect(204, "admin", $"PUT user-limits/{AccountOf("blocked", path)}/max-connections", """{"value":0}""");
+        foreach (var user in new[] { "blocked", "blockedtenant" })
+            Expect(204, "admin", $"PUT user-limits/{AccountOf(user, path)}/max-connections", """{"value":0}""");
         foreach (var prefix in new[] { Resource.Topic("bank."), Resource.Group("bank.") })
         {
             var acl = Allow(AclOperation.All, prefix, AccountOf("tenant", path)) with { Pattern = PatternType.Prefixed };
+            Node.Grant(acl with { Principal = $"User:{AccountOf("blockedtenant", path)}" });
             Node.Grant(acl, acl with { Principal = $"User:{AccountOf("denied", path)}", Permission = PermissionType.Deny });
         }
 

@@ -170,7 +170,13 @@ internal static class ManagementApi
             ("DELETE", [var kind and ("queues" or "exchanges"), var host, var name]) => await ChangeAsync(
                 call,
                 call.Find(host, name, isQueue: kind == "queues"),
-                (client, entry) => client.DeleteAsync(entry, call.Query("if-unused") == "true", call.Query("if-empty") == "true")
+                (client, entry) =>
+                    client.DeleteAsync(
+                        entry,
+                        call.Query("if-unused") == "true",
+                        call.Query("if-empty") == "true",
+                        call.Query("force") == "true"
+                    )
             ),
             ("DELETE", ["queues", var host, var name, "contents"]) => await ChangeAsync(
                 call,

@@ -40,6 +40,8 @@ public sealed class InternalProducer(
     {
         if (Image.FindTopic(topicId) is not { } topic)
             return ErrorCode.UnknownTopicId;
+        if (!attempt.IsAdmitted && await writes.CheckCapacityAsync(topic.Name, batch.Records.Count) is { } full)
+            return full.Code;
         // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
         using var builder = BuilderOf(batch);
         var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
@@ -79,7 +81,8 @@ public interface IInternalProducer
 
 /// <summary>The context of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
 /// <param name="Owner">The user whose permissions apply, or null to use the node's permissions.</param>
-public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry);
+/// <param name="IsAdmitted">See <see cref="IShipmentSource.ChecksCapacity"/>.</param>
+public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry, bool IsAdmitted);
 
 /// <summary>A record to send through an <see cref="InternalProducer"/>. A null timestamp is replaced with the current time.</summary>
 public sealed record OutgoingRecord(

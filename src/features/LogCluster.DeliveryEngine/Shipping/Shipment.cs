@@ -42,6 +42,9 @@ public interface IShipmentSource
 
     bool IsEmpty { get; }
 
+    /// <summary>Whether the source plans within a target queue's length limit. Otherwise its batches wait for room.</summary>
+    bool ChecksCapacity => false;
+
     /// <summary>The operator-facing reason why the first record is blocked, or null.</summary>
     WaitReason? WaitReason { get; }
 

@@ -74,7 +74,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
 
     private async Task<List<ErrorCode>> SendAsync(Shipment shipment)
     {
-        var attempt = new SendAttempt(_owner, () => source.IsClosed, _isRetry);
+        var attempt = new SendAttempt(_owner, () => source.IsClosed, _isRetry, source.ChecksCapacity);
         _isRetry = true;
         var results = await shipment
             .Batches.Select(batch => source.SendAsync(batch, whole => producer.SendAsync(shipment.TopicId, whole, attempt)))

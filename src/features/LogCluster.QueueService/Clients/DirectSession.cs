@@ -69,6 +69,17 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         }
     }
 
+    /// <summary>Creates the delay queue with the node's own identity, because all users of the virtual host share that queue.</summary>
+    public static Task CreateDelayQueueAsync(QueueFrontend frontend, string virtualHost) =>
+        UseAsync(
+            frontend,
+            AmqpAccess.Installer,
+            virtualHost,
+            user: "",
+            installer => installer.DeclareAsync(ExchangeRequest.OfDeliveryDelays),
+            hasEveryPermission: true
+        );
+
     /// <summary>Runs read-only checks on a temporary session that is never started. Its virtual host need not exist yet.</summary>
     public static void Inspect(
         QueueFrontend frontend,
@@ -100,11 +111,11 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
 
     public Task PurgeAsync(string queue) => CallAsync(() => new QueueOperations(_session).PurgeAsync(queue));
 
-    public Task DeleteAsync(Destination entry, bool ifUnused = false, bool ifEmpty = false) =>
+    public Task DeleteAsync(Destination entry, bool ifUnused = false, bool ifEmpty = false, bool force = false) =>
         CallAsync(() =>
             entry is AmqpQueue
-                ? new QueueOperations(_session).DeleteAsync(entry.Name, ifUnused, ifEmpty)
-                : new ExchangeOperations(_session).DeleteAsync(entry.Name, ifUnused)
+                ? new QueueOperations(_session).DeleteAsync(entry.Name, ifUnused, ifEmpty, force)
+                : new ExchangeOperations(_session).DeleteAsync(entry.Name, ifUnused, force)
         );
 
     /// <summary>Publishes a message and waits until all target queues accept it. Returns false if it is unroutable.</summary>

@@ -110,7 +110,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             throw AmqpException.Precondition(fault);
     }
 
-    public async Task DeleteAsync(string given, bool ifUnused)
+    public async Task DeleteAsync(string given, bool ifUnused, bool force = false)
     {
         var name = NameOf(given);
         if (!IsDeletable(name))
@@ -120,7 +120,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             );
         if (session.FindExchange(name, AclOperation.Delete) is not { } exchange)
             return;
-        if (session.Topology.DelayQueueOf(exchange) is { } delays)
+        if (!force && session.Topology.DelayQueueOf(exchange) is { } delays)
             await session.FlushBeforeDeletionAsync(delays, exchange);
         (await session.ChangeAsync(new TopologyRemoval { Id = exchange.Id, IfUnused = ifUnused })).ThrowIfRefused();
         session.Permissions.Audit($"deleted {exchange}");

@@ -89,7 +89,8 @@ internal sealed class QueueOperations(ClientSession session)
     }
 
     /// <summary>Deletes a queue and returns the number of ready messages that it contained.</summary>
-    public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty)
+    /// <param name="force">Whether to discard the dead letters that wait at an operator's length limit.</param>
+    public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty, bool force = false)
     {
         var queue = session.Topology.FindQueue(session.VirtualHost, name);
         var protection = queue?.OwnProtection ?? session.ProtectionOf(name);
@@ -107,7 +108,8 @@ internal sealed class QueueOperations(ClientSession session)
             throw AmqpException.Precondition($"{queue} not empty: its dead letters have not reached their target queues");
         if (ifUnused && counts.Consumers > 0)
             throw AmqpException.Precondition($"{queue} in use");
-        await session.FlushBeforeDeletionAsync(queue, queue);
+        if (!force)
+            await session.FlushBeforeDeletionAsync(queue, queue);
         await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
         session.ExclusiveQueues.Remove(name);
         session.Permissions.Audit($"deleted {queue}");

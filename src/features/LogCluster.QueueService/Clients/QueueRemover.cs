@@ -13,8 +13,8 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// Prevents a deletion from discarding messages that are blocked by a target queue's operator length limit (decision 0042). The source
-/// queue first flushes them into the targets' <see cref="QueueCapacityCheck.FlushReserve"/>. If messages remain, an explicit deletion
-/// fails, and an exclusive queue outlives its connection. Thread-safe.
+/// queue first flushes them into the targets' <see cref="QueueCapacityCheck.FlushReserve"/>. If messages may remain, an explicit deletion
+/// fails on every protocol unless it is forced, and an automatic deletion is postponed. Thread-safe.
 /// </summary>
 internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
@@ -30,12 +30,8 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
     /// <param name="deleted">The object being deleted: the queue, or the exchange that owns a delay queue.</param>
     public async Task RequireFlushedAsync(AmqpQueue queue, Destination deleted)
     {
-        if (!await TryFlushAsync(queue))
-            throw new AmqpException(
-                ReplyCode.PreconditionFailed,
-                $"cannot delete {deleted}: its messages wait for a queue at the length limit of an operator policy; "
-                    + "consume or delete that queue, or raise the limit"
-            )
+        if (await FlushAsync(queue) is { } obstacle)
+            throw new AmqpException(ReplyCode.PreconditionFailed, $"cannot delete {deleted}: {obstacle}")
             {
                 Condition = "amqp:resource-limit-exceeded",
             };
@@ -46,7 +42,7 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
     /// </summary>
     public async Task<bool> TryDeferAsync(AmqpQueue queue)
     {
-        if (await TryFlushAsync(queue))
+        if (await FlushAsync(queue) is null)
             return false;
         if (ImmutableInterlocked.Update(ref _deferred, ids => ids.Add(queue.Id)))
             node.Spawn(() => RemoveWhenFlushedAsync(queue));
@@ -55,7 +51,30 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
 
     /// <summary>Forwards the blocked messages of this node's temporary queues before shutdown deletes those queues.</summary>
     public async Task FlushTemporaryAsync() =>
-        await topology.Queues.Where(queue => queue.Record.Node == node.Self.Value).Select(TryFlushAsync).InOrderAsync();
+        await topology.Queues.Where(queue => queue.Record.Node == node.Self.Value).Select(FlushAsync).InOrderAsync();
+
+    /// <summary>
+    /// Deletes the abandoned delayed exchanges whose delay queues this node leads, once they are flushed. Returns true if there were none.
+    /// </summary>
+    public async Task<bool> RemoveAbandonedAsync()
+    {
+        var isDone = true;
+        foreach (var exchange in topology.AbandonedExchanges)
+        {
+            if (topology.DelayQueueOf(exchange) is not { } queue || queue.LeaderOf(0, node) != node.Self)
+                continue;
+            isDone = false;
+            await RemoveIfFlushedAsync(queue, new() { Id = exchange.Id, IfUnused = true });
+        }
+
+        return isDone;
+    }
+
+    private async Task RemoveIfFlushedAsync(AmqpQueue queue, TopologyRemoval removal)
+    {
+        if ((await FlushOnceAsync(queue)).TrueForAll(part => part is { HasDeadLetters: false }))
+            await topology.TryChangeAsync(removal);
+    }
 
     private async Task RemoveWhenFlushedAsync(AmqpQueue queue)
     {
@@ -64,33 +83,36 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
             // A bound queue would continue to reject the publishers of its exchanges.
             foreach (var (_, binding) in topology.BindingsTo(queue))
                 await topology.TryChangeAsync(new TopologyRemoval { Id = binding.Id });
-            if ((await FlushOnceAsync(queue)).TrueForAll(part => part is { HasDeadLetters: false }))
-                await topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id });
+            await RemoveIfFlushedAsync(queue, new() { Id = queue.Id });
         }
 
         ImmutableInterlocked.Update(ref _deferred, ids => ids.Remove(queue.Id));
     }
 
-    /// <summary>
-    /// Forwards a queue's blocked messages, and returns false if any remain after the timeout. Returns true if the queue had no leader
-    /// throughout.
-    /// </summary>
-    private async Task<bool> TryFlushAsync(AmqpQueue queue)
+    /// <summary>Forwards a queue's blocked messages. Returns null if the queue may be deleted, or else the reason and its remedy.</summary>
+    public async Task<string?> FlushAsync(AmqpQueue queue)
     {
         if (!topology.HasOperatorLimit(queue.VirtualHost))
-            return true;
+            return null;
+        var force = queue.IsDelayQueue ? "force=true in the management API" : "logctl queues delete --force";
         var hasWaited = false;
         for (var endMs = node.MonotonicMs + FlushTimeoutMs; Exists(queue); await node.PauseAsync(RetryPauseMs))
         {
             var parts = await FlushOnceAsync(queue);
             if (parts.TrueForAll(part => part is { WaitsForRoom: false } && !(hasWaited && part.HasDeadLetters)))
-                return true;
+                return null;
             hasWaited |= parts.Exists(part => part is { WaitsForRoom: true });
-            if (node.MonotonicMs >= endMs)
-                return !hasWaited;
+            if (node.MonotonicMs < endMs)
+                continue;
+            if (hasWaited)
+                return "its messages wait at the length limit of an operator policy; "
+                    + $"consume the full queue, raise the limit, or use {force}";
+            return queue.Options.Declaration.RoutesDeadLetters
+                ? $"it has no leader, and its messages may wait at the length limit of an operator policy; retry, or use {force}"
+                : null;
         }
 
-        return true;
+        return null;
     }
 
     /// <summary>

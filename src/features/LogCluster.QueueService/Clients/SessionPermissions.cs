@@ -124,19 +124,28 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// </summary>
     public void RequireUnblocked(string host)
     {
+        if (FindLockout(host) is { } denial)
+            throw Refusal($"vhost '{host}'", denial);
+    }
+
+    /// <summary>Returns a clause that names the limit for which <see cref="RequireUnblocked"/> throws, or null.</summary>
+    /// <param name="host">Null checks only the user's limits.</param>
+    public string? FindLockout(string? host)
+    {
         var user = caller.Principal.Name;
         foreach (var limit in (string[])[AmqpLimits.Connections, AmqpLimits.Channels])
         {
             if (AmqpLimits.Find(node.Image, new(CatalogKind.Limit, user, "", limit)) == 0)
-                throw Refusal($"vhost '{host}'", $"has the limit {limit}=0");
+                return $"has the limit {limit}=0";
         }
 
-        if (
-            AmqpLimits.Find(node.Image, new(CatalogKind.Limit, "", host, AmqpLimits.Connections)) == 0
+        return
+            host is not null
+            && AmqpLimits.Find(node.Image, new(CatalogKind.Limit, "", host, AmqpLimits.Connections)) == 0
             && !IsUnlimited
             && !HasTag(AmqpAccess.Administrator)
-        )
-            throw Refusal($"vhost '{host}'", $"is locked out by its limit {AmqpLimits.Connections}=0");
+            ? $"is locked out by its limit {AmqpLimits.Connections}=0"
+            : null;
     }
 
     public bool HasTag(string tag) => _access.HasTag(tag);

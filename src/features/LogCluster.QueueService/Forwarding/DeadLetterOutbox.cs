@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Logging;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Protocol.Rpc;
@@ -24,6 +25,10 @@ namespace LogCluster.QueueService.Forwarding;
 /// holds no memory.
 /// </para>
 /// <para>
+/// An in-memory source would lose its waiting letters in a crash. Once its target is full, the outbox therefore <i>relays</i> all letters
+/// through the replicated queue of the <see cref="DeliveryDelays"/>, where they wait instead. It never switches back, to preserve order.
+/// </para>
+/// <para>
 /// Invariant: if the list is empty, so is the tail.
 /// </para>
 /// </summary>
@@ -41,6 +46,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     /// <summary>The longest pause between two checks of a full target.</summary>
     private const int RoomPauseMsMax = 200;
+
+    private const int RelayRetryMs = 10_000;
 
     private const string MemoryIsShort = "receives nothing while memory is low";
 
@@ -64,6 +71,10 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// </summary>
     private Room _room = Room.Unlimited;
     private ErrorCode _refusal;
+
+    /// <summary>The target queue once its letters are relayed; otherwise null.</summary>
+    private AmqpQueue? _relayedTarget;
+    private long _relayRetryAtMs = long.MinValue;
     private long _progressMs = services.Node.MonotonicMs;
 
     /// <summary>The offsets of the individually listed letters, which precede the tail.</summary>
@@ -86,6 +97,14 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// Whether the target has reached an operator's length limit since the outbox was last empty. The source then rejects publishers.
     /// </summary>
     public bool WaitsForRoom { get; private set; }
+
+    /// <summary>Whether letters remain that a length limit has blocked, or whose limited target does not report its capacity.</summary>
+    public bool HasBlockedLetters => WaitsForRoom || (IsStuck && _room.IsFull) || (!IsEmpty && Relay is not null);
+
+    /// <summary>The delay queue through which the letters are relayed, or null.</summary>
+    public AmqpQueue? Relay => _relayedTarget is { } target ? DeliveryDelays.FindQueue(target.VirtualHost, services.Topology) : null;
+
+    public bool ChecksCapacity => true;
 
     /// <summary>Why the outbox's letters are blocked; null while it makes progress.</summary>
     public WaitReason? Obstacle =>
@@ -112,7 +131,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private AmqpContext Node => services.Node;
 
-    private AmqpQueue? Target => services.Topology.FindQueue(state.Queue);
+    private AmqpQueue? Target => services.Topology.FindQueue(state.Queue) is { } target ? Relay ?? target : null;
 
     /// <summary>
     /// Adds a dead letter to the individually stored offsets. Returns false if the letter must go into the run-length encoded tail instead.
@@ -266,14 +285,41 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         var mayWait = _room.IsFull && state.SentCount == 0;
         for (var pauseMs = 5; ; pauseMs = Math.Min(2 * pauseMs, RoomPauseMsMax))
         {
-            var room = await services.Writers.Rooms.ForForwardingAsync(state.Queue, WaitsForRoom, router.IsFlushing);
+            var room = Relay is not null
+                ? Room.Unlimited
+                : await services.Writers.Rooms.ForForwardingAsync(state.Queue, WaitsForRoom, router.IsFlushing);
             _room = room ?? Room.None;
             WaitsForRoom = room != Room.Unlimited && (WaitsForRoom || (mayWait && room is { IsFull: true }));
             if (!mayWait || !_room.IsFull || IsClosed || Node.IsStopped || Node.Queues.Services.Producer.Shippers.IsDraining)
                 return;
+            if (
+                WaitsForRoom
+                && Target is { HasEnvelopes: false } target
+                && router.IsOutlivedBy(target)
+                && Node.MonotonicMs >= _relayRetryAtMs
+            )
+                await StartRelayAsync(target);
             await Node.PauseAsync(pauseMs);
         }
     }
+
+    private async Task StartRelayAsync(AmqpQueue target)
+    {
+        try
+        {
+            if (DeliveryDelays.FindQueue(target.VirtualHost, services.Topology) is null)
+                await services.CreateDelayQueueAsync(target.VirtualHost);
+            _relayedTarget = target;
+        }
+        catch (AmqpException e)
+        {
+            _relayRetryAtMs = Node.MonotonicMs + RelayRetryMs;
+            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(DeliveryDelays.Exchange, e.Message);
+        }
+    }
+
+    private AmqpMessage Address(AmqpMessage letter, AmqpQueue next) =>
+        next.HasEnvelopes && _relayedTarget is { } target ? DeliveryDelays.WrapLetter(letter, target, next) : letter;
 
     private async Task ShipAllAsync()
     {
@@ -308,9 +354,15 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         Task<ErrorCode> WriteAsync(List<AmqpMessage> messages)
         {
             var written = new TaskCompletionSource<ErrorCode>(TaskCreationOptions.RunContinuationsAsynchronously);
+            var next = Relay ?? target;
             foreach (var message in messages[..^1])
-                services.Writers.Forward(message, [target], onDone: () => { }, isFromOutbox: true);
-            services.Writers.Forward(messages[^1], [target], onDone: () => written.SetResult(ErrorCode.None), isFromOutbox: true);
+                services.Writers.Forward(Address(message, next), [next], onDone: () => { }, isFromOutbox: true);
+            services.Writers.Forward(
+                Address(messages[^1], next),
+                [next],
+                onDone: () => written.SetResult(ErrorCode.None),
+                isFromOutbox: true
+            );
             return written.Task;
         }
     }
@@ -443,7 +495,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private List<OutgoingRecord> RecordsOf(List<AmqpMessage> messages, AmqpQueue target) =>
         [
             .. messages.Zip(state.Offsets, (message, offset) =>
-                MessageRecords.ToRecord(message, target, Node.Runtime.TimestampMs, router.OriginOf(offset))
+                MessageRecords.ToRecord(Address(message, target), target, Node.Runtime.TimestampMs, router.OriginOf(offset))
             ),
         ];
 

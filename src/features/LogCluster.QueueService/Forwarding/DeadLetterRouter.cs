@@ -67,11 +67,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private Queue<long> _unrouted = new();
 
     /// <summary>
-    /// The letters blocked by a missing permission or by the routing work limit. They are routed again when the ACLs or the topology have
-    /// changed.
+    /// The letters blocked by a missing permission, the routing work limit or the <see cref="CycleBreaker"/>. They are routed again when
+    /// the ACLs or the topology have changed, or the cycle resumes.
     /// </summary>
     private Queue<long> _denied = new();
     private (string Reason, object Acls, long Topology, long RetryAtMs) _denial;
+    private CycleBreaker? _cycles;
     private DeliveryWindow _window = null!;
     private long _keptBytes;
     private long _finishedCount;
@@ -184,7 +185,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// </summary>
     public QueueCounts WithDeadLetters(QueueCounts counts)
     {
-        (counts.HasDeadLetters, counts.WaitsForRoom) = (!IsEmpty, _outboxes.Values.Any(outbox => outbox.WaitsForRoom));
+        (counts.HasDeadLetters, counts.WaitsForRoom) = (
+            !IsEmpty,
+            _cycles is { HasPaused: true } || _outboxes.Values.Any(outbox => outbox.HasBlockedLetters)
+        );
         return counts;
     }
 
@@ -194,12 +198,21 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         foreach (var (key, outbox) in _outboxes)
         {
             room.Targets.Add(key.Queue);
+            room.Relay = outbox.Relay?.Id ?? room.Relay;
             if (outbox.WaitsForRoom)
                 room.FullTargets.Add(key.Queue);
         }
 
+        // Fast consumers can keep a target below its limit while the letters for it accumulate here.
+        var isLimited = _outboxes.Any(one => !one.Value.IsEmpty && services.Topology.OptionsOf(one.Key.Queue)?.OperatorLimit is not null);
+        room.Backlog = (isLimited ? _letters.Count - _denied.Count + _window.Dead.WaitingCount : 0) + (_cycles?.MultiplyingCount ?? 0);
+        if (_cycles is { HasPaused: true })
+            room.FullTargets.Add(queue.Id);
         return room;
     }
+
+    /// <summary>Returns whether a crash of this node would lose the source queue's messages, but not the target queue.</summary>
+    public bool IsOutlivedBy(AmqpQueue target) => queue.IsInMemory && target.Record.Node != queue.Record.Node;
 
     public void Close()
     {
@@ -331,7 +344,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     {
         if (_denied.Count == 0 || Node.MonotonicMs < _denial.RetryAtMs)
             return;
-        if (!ReferenceEquals(_denial.Acls, Node.Image.Acls) || _denial.Topology != services.Topology.Version)
+        var isResumed = _cycles?.TryResume() == true;
+        if (isResumed || !ReferenceEquals(_denial.Acls, Node.Image.Acls) || _denial.Topology != services.Topology.Version)
             (_unrouted, _denied) = (new(_denied.Concat(_unrouted)), new());
     }
 
@@ -360,6 +374,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
                 : route.Find(message.Value);
             pauseMs = throttleMs;
             _unrouted.Dequeue();
+            _cycles?.Remove(offset);
+            if (denial is null && targets.Count > 1 && services.Topology.HasOperatorLimit(queue.VirtualHost))
+                denial = (_cycles ??= new(queue, services)).TryPause(offset, message!.Value, targets) ? CycleBreaker.Reason.Text : null;
             if (denial is null)
             {
                 Enter(offset, message, targets);
@@ -424,6 +441,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         Invariant.Check(letter is { OutboxCount: 0, Tails: null or [] });
         _keptBytes -= letter.Kept?.MemoryBytes ?? 0;
         _finishedCount++;
+        _cycles?.Remove(offset);
         if (IsDead(offset))
             _window.CompleteArchiving(offset, letter.Reason, hasDeadLetter);
     }
@@ -432,9 +450,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private void ReportObstacle()
     {
         var reason =
-            _denied.Count > 0
-                ? WaitReasons.DeadLettersDenied(_denial.Reason)
-                : _outboxes.Values.Select(outbox => outbox.Obstacle).FirstOrDefault(obstacle => obstacle is not null);
+            _cycles is { HasPaused: true } ? CycleBreaker.Reason
+            : _denied.Count > 0 ? WaitReasons.DeadLettersDenied(_denial.Reason)
+            : _outboxes.Values.Select(outbox => outbox.Obstacle).FirstOrDefault(obstacle => obstacle is not null);
         if (reason == _waitReason)
             return;
         if (reason is not null)
@@ -501,10 +519,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
 /// <summary>The node services used to forward dead letters and due messages.</summary>
 /// <param name="RequestDeadLetterQueue">Starts creating a queue's own dead-letter queue. Returns false once that has failed.</param>
+/// <param name="CreateDelayQueueAsync">Creates the delay queue of a virtual host, or throws <see cref="AmqpException"/>.</param>
 internal sealed record ForwardServices(
     AmqpContext Node,
     TopologyCache Topology,
     WriterTable Writers,
     DelaySurvey Delays,
-    Func<AmqpQueue, bool> RequestDeadLetterQueue
+    Func<AmqpQueue, bool> RequestDeadLetterQueue,
+    Func<string, Task> CreateDelayQueueAsync
 );

@@ -171,7 +171,7 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
     {
         // A copy of a delayed exchange routes a message only when it is due, so any message may be for its queue.
         var targets =
-            delayQueue.HasEnvelopes ? DeliveryDelays.Unwrap(waiting, delayQueue, FindQueue).Targets
+            delayQueue.HasEnvelopes ? DeliveryDelays.TargetsOf(waiting, delayQueue, FindQueue)
             : !DeliveryDelays.LeavesToOriginal(delayQueue.Record, dueMs)
             && DeliveryDelays.TargetOf(delayQueue.Record, FindQueue) is { } restored
                 ? [restored]

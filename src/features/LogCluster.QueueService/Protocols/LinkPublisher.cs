@@ -65,7 +65,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
             await CreateIfMissingAsync(address);
         _isDelayed = DeliveryDelays.DelayMsOf(properties, Session.Node.Runtime.WallClockMs) > 0;
         if (_isDelayed && Session.FindDelayQueue() is null && Exists(address))
-            await CreateDelayQueueAsync();
+            await DirectSession.CreateDelayQueueAsync(Session.QueueFrontend, Session.VirtualHost);
         try
         {
             await Budget.AcquireAsync(bytes, cancellation: Session.Connection.Closing);
@@ -169,17 +169,6 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         if (!Exists(address))
             await new QueueOperations(Session).AutoCreateAsync(address.Name);
     }
-
-    /// <summary>Creates the delay queue with the node's own identity, because all users of the virtual host share that queue.</summary>
-    private Task CreateDelayQueueAsync() =>
-        DirectSession.UseAsync(
-            Session.QueueFrontend,
-            AmqpAccess.Installer,
-            Session.VirtualHost,
-            user: "",
-            installer => installer.DeclareAsync(ExchangeRequest.OfDeliveryDelays),
-            hasEveryPermission: true
-        );
 
     private void ReleaseReservation()
     {

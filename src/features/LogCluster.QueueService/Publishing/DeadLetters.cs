@@ -57,6 +57,17 @@ internal static class DeadLetters
     public static List<string?> QueuesOfCircle(AmqpMessage message) =>
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
+    /// <summary>Returns how often each queue has dead-lettered a message.</summary>
+    public static Dictionary<string, long> CountsByQueue(AmqpMessage letter) =>
+        HistoryOf(letter)
+            .AggregateBy(
+                entry => TextOf(entry, "queue") ?? "",
+                0L,
+                (sum, entry) => sum + (entry.Find("count")?.Integer ?? 0),
+                StringComparer.Ordinal
+            )
+            .ToDictionary(StringComparer.Ordinal);
+
     /// <summary>
     /// Returns the topics of a subscription message or its dead letter: the current routing key, and the topics in its history.
     /// </summary>

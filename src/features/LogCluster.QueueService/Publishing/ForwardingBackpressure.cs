@@ -27,6 +27,9 @@ internal sealed class ForwardingBackpressure(
     private readonly Dictionary<Uuid, List<Uuid>> _fullTargets = [];
     private readonly Dictionary<Uuid, long> _used = [];
 
+    /// <summary>The largest number of blocked dead letters at any queue that the searches have visited.</summary>
+    public long LargestBacklog { get; private set; }
+
     /// <summary>Returns the full queues that the dead letters of the source can reach.</summary>
     public ValueTask<List<Uuid>> FindFullTargetsAsync() => SearchAsync(source.Id);
 
@@ -94,6 +97,13 @@ internal sealed class ForwardingBackpressure(
             if (await ReportOfAsync(chain[i]) is not { } report)
                 continue;
             full = [.. full.Union(report.FullTargets)];
+            LargestBacklog = Math.Max(LargestBacklog, report.Backlog);
+            if (!report.Relay.IsZero && await ReportOfAsync(report.Relay) is { } relay && relay.Targets.Exists(report.Targets.Contains))
+            {
+                full = [.. full.Union(relay.FullTargets.Intersect(report.Targets))];
+                LargestBacklog = Math.Max(LargestBacklog, relay.Backlog);
+            }
+
             chain = [.. chain.Union(report.Targets.Where(Forwards))];
         }
 

@@ -34,17 +34,23 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     /// <param name="annotations">The encoded annotations that consumers have added.</param>
     public AmqpMessage Compose(AmqpMessage message, DeathReason reason, ReadOnlyMemory<byte> annotations = default)
     {
+        if (queue.HasEnvelopes)
+        {
+            var (original, body) = DeliveryDelays.ContentOf(message);
+            return original.WithBody(body.Span, node.Budgets.Bodies);
+        }
+
         var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
         head =
-            queue.HasEnvelopes ? DeliveryDelays.Unwrap(head, queue, _ => null).Head
-            : reason == DeathReason.Due ? DelayedExchanges.AsDue(head)
-            : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
+            reason == DeathReason.Due
+                ? DelayedExchanges.AsDue(head)
+                : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
         return head.WithBody(message.Body.Span, node.Budgets.Bodies);
     }
 
     /// <summary>Returns the target queues recorded when a delayed message was published; null if the message must be routed now.</summary>
     public List<AmqpQueue>? FixedTargetsOf(AmqpMessage? stored) =>
-        queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.Unwrap(waiting, queue, FindQueue).Targets : null;
+        queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.TargetsOf(waiting, queue, FindQueue) : null;
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>

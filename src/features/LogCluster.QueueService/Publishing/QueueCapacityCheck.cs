@@ -44,19 +44,34 @@ internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links
         return (room, new(queue, reported, this, topology, node));
     }
 
+    /// <summary>Returns a queue's remaining capacity for Kafka producers, which only an operator limits; null to retry.</summary>
+    public async Task<(Room Room, ForwardingBackpressure Backpressure)?> ForProducersAsync(AmqpQueue queue) =>
+        await CallLeaderAsync(new() { Queue = queue.Id }) is { } reported
+            ? (
+                reported.IsReserved ? Room.None : BelowOperatorLimit(queue.Id, reported, Room.None),
+                new(queue, reported, this, topology, node)
+            )
+            : null;
+
     /// <summary>Returns a queue's remaining capacity for dead letters and due messages; null if the caller must retry.</summary>
     public async ValueTask<Room?> ForForwardingAsync(Uuid target, bool isWaiting, bool isFlushing)
     {
-        if ((isFlushing && IsStopping) || topology.OptionsOf(target) is not { OperatorLimit: { } cap, Declaration.Length: { } own })
+        if ((isFlushing && IsStopping) || topology.OptionsOf(target)?.OperatorLimit is null)
             return Room.Unlimited;
-        var reserve = isFlushing ? FlushReserve : Room.None;
-        // The leader reports the room below the queue's own limit, which may be lower.
         return await CallLeaderAsync(new() { Queue = target, IsAwaited = isWaiting }) is { } reported
+            ? BelowOperatorLimit(target, reported, isFlushing ? FlushReserve : Room.None)
+            : null;
+    }
+
+    private Room BelowOperatorLimit(Uuid queue, QueueRoom reported, Room reserve)
+    {
+        // The leader reports the room below the queue's own limit, which may be lower.
+        return topology.OptionsOf(queue) is { OperatorLimit: { } cap, Declaration.Length: { } own }
             ? new(
                 RoomOf(cap.CountMax, reserve.Messages, used: own.CountMax - reported.Messages),
                 RoomOf(cap.BytesMax, reserve.BodyBytes, used: own.BytesMax - reported.BodyBytes)
             )
-            : null;
+            : Room.Unlimited;
 
         static long RoomOf(long limit, long extra, long used) => Math.Min(limit, long.MaxValue - extra) + extra - Math.Max(0, used);
     }

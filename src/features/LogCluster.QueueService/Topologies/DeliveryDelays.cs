@@ -33,11 +33,15 @@ internal static class DeliveryDelays
             ? Math.Min(dueMs - wallClockMs, QueueArguments.DurationMsMax)
             : 0;
 
+    /// <summary>Returns the delay queue of a virtual host, or null if it does not exist.</summary>
+    public static AmqpQueue? FindQueue(string virtualHost, TopologyCache topology) =>
+        topology.FindExchange(virtualHost, Exchange) is { } exchange ? topology.DelayQueueOf(exchange) : null;
+
     /// <summary>Returns the delay queues that may have messages for a queue.</summary>
     public static List<AmqpQueue> SourcesOf(AmqpQueue queue, TopologyCache topology)
     {
         var sources = queue.Record.RestoreSerial == 0 ? [] : topology.Queues.FindAll(other => IsCopyFor(other.Record, queue.Record));
-        if (topology.FindExchange(queue.VirtualHost, Exchange) is { } exchange && topology.DelayQueueOf(exchange) is { } shared)
+        if (FindQueue(queue.VirtualHost, topology) is { } shared)
             sources.Add(shared);
         return sources;
     }
@@ -46,11 +50,38 @@ internal static class DeliveryDelays
     /// Builds the message head for the delay queue, with an envelope that lists the target queues. Throws <see cref="AmqpException"/> for
     /// too many targets.
     /// </summary>
-    public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue)
+    public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue) =>
+        EnvelopeOf(message, targets, delayQueue) is { AreDeliverable: true } properties
+            ? AmqpMessage.Of(Route, properties, body: [])
+            : throw AmqpException.Precondition($"a message with a delivery time has too many target queues ({targets.Count})");
+
+    /// <summary>Builds the whole message with which a dead letter waits in the delay queue for room in its target.</summary>
+    public static AmqpMessage WrapLetter(AmqpMessage letter, AmqpQueue target, AmqpQueue delayQueue)
+    {
+        if (EnvelopeOf(letter, [target], delayQueue) is { AreDeliverable: true } properties)
+            return AmqpMessage.Of(Route, properties, letter.Body.Span);
+        var placeholder = AmqpMessage.Of(letter.Route, new(BasicProperties.Persistent.Bytes), body: []);
+        return AmqpMessage.Of(Route, EnvelopeOf(placeholder, [target], delayQueue, letter.Head.Length), letter.Bytes.Span);
+    }
+
+    /// <summary>Returns the head and the body that the targets of a due message receive.</summary>
+    public static (AmqpMessage Head, ReadOnlyMemory<byte> Body) ContentOf(AmqpMessage waiting)
+    {
+        var envelope = EnvelopeIn(waiting) ?? new();
+        var headBytes = Math.Clamp(envelope.HeadBytes, 0, waiting.Body.Length);
+        var head = headBytes > 0 ? waiting.Body[..headBytes] : envelope.Head;
+        return (AmqpMessage.TryJoin(head.Span, body: []) ?? waiting.WithoutBody(), waiting.Body[headBytes..]);
+    }
+
+    private static DelayEnvelope? EnvelopeIn(AmqpMessage waiting) =>
+        VersionPrefix.Decode<DelayEnvelope>(waiting.Properties.ToSections().Annotations[EnvelopeAnnotation].Data);
+
+    private static MessageProperties EnvelopeOf(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue, int headBytes = 0)
     {
         var envelope = new DelayEnvelope
         {
             Head = message.Head,
+            HeadBytes = headBytes,
             DelayQueue = delayQueue.Id,
             Targets = targets.ConvertAll(queue => new DelayEnvelope.Target { Queue = queue.Name, Serial = SerialOf(queue.Record) }),
         };
@@ -64,25 +95,17 @@ internal static class DeliveryDelays
                 .Binary(VersionPrefix.Encode(envelope))
                 .End()
         );
-        return new MessageProperties(sections.Bytes) is { AreDeliverable: true } properties
-            ? AmqpMessage.Of(Route, properties, body: [])
-            : throw AmqpException.Precondition($"a message with a delivery time has too many target queues ({targets.Count})");
+        return new(sections.Bytes);
     }
 
     /// <summary>
-    /// Unpacks a due message's envelope, and returns the original message head and the target queues that still exist. A restore gives the
-    /// delay queue a new id. Its messages then match subscriptions by name alone, because a client may have subscribed again before the
-    /// restore.
+    /// Unpacks a due message's envelope, and returns the target queues that still exist. A restore gives the delay queue a new id. Its
+    /// messages then match subscriptions by name alone, because a client may have subscribed again before the restore.
     /// </summary>
-    public static (AmqpMessage Head, List<AmqpQueue> Targets) Unwrap(
-        AmqpMessage waiting,
-        AmqpQueue delayQueue,
-        Func<string, AmqpQueue?> findQueue
-    ) =>
-        VersionPrefix.Decode<DelayEnvelope>(waiting.Properties.ToSections().Annotations[EnvelopeAnnotation].Data) is { } envelope
-        && AmqpMessage.TryJoin(envelope.Head.Span, body: []) is { } head
-            ? (head, [.. envelope.Targets.Select(target => Resolve(envelope, target, delayQueue.Record, findQueue)).OfType<AmqpQueue>()])
-            : (waiting.WithoutBody(), []);
+    public static List<AmqpQueue> TargetsOf(AmqpMessage waiting, AmqpQueue delayQueue, Func<string, AmqpQueue?> findQueue) =>
+        EnvelopeIn(waiting) is { } envelope && AmqpMessage.TryJoin(envelope.Head.Span, body: []) is not null
+            ? [.. envelope.Targets.Select(target => Resolve(envelope, target, delayQueue.Record, findQueue)).OfType<AmqpQueue>()]
+            : [];
 
     /// <summary>Builds the filter that selects a restored queue's messages from a copy of the backed-up delay queue.</summary>
     public static QueueRecord.DelayCopy CopyOf(QueueRecord delayQueue, QueueRecord saved, string name, int serial) =>

@@ -2,7 +2,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Topologies;
@@ -11,7 +10,7 @@ namespace LogCluster.QueueService.Topologies;
 /// Lets a user with read permission on a queue describe its topic and group, which is how the console and logctl show its status. It
 /// grants no READ, because the topic also contains acknowledged and purged messages (decision 0042). Thread-safe.
 /// </summary>
-internal sealed class StorageAccess(AmqpContext node, TopologyCache topology) : IQueueStorageAccess
+internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
 {
     public bool Permits(Caller caller, AclOperation operation, Resource resource)
     {
@@ -28,10 +27,11 @@ internal sealed class StorageAccess(AmqpContext node, TopologyCache topology) : 
 
     /// <summary>Returns the queue that owns a topic and the group of the same name, or null.</summary>
     public AmqpQueue? FindQueue(string topic) =>
-        QueueResources.QueueIdOf(ConfigResource.Topic(topic), node.Image) is { } text
-        && Uuid.TryParse(text, out var id)
-        && topology.FindQueue(id) is { Record.OwnsTopic: true, IsDelayQueue: false } queue
-        && queue.Record.Topic == topic
-            ? queue
+        FindOwner(topic) is { Record.OwnsTopic: true, IsDelayQueue: false } queue && queue.Record.Topic == topic ? queue : null;
+
+    /// <summary>Returns the queue or delay queue whose id a topic stores, or null.</summary>
+    public AmqpQueue? FindOwner(string topic) =>
+        QueueResources.QueueIdOf(ConfigResource.Topic(topic), node.Image) is { } text && Uuid.TryParse(text, out var id)
+            ? topology.FindQueue(id)
             : null;
 }

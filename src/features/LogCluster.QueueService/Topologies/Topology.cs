@@ -48,6 +48,12 @@ internal sealed class Topology(bool routes = false)
 
     public IEnumerable<AmqpPolicy> Policies => _policies.Values;
 
+    /// <summary>The virtual hosts in which an operator policy limits queue lengths, with duplicates.</summary>
+    public IEnumerable<string> LimitedHosts =>
+        Policies
+            .Where(policy => policy.Record.IsOperator && QueueOptions.LengthLimitOf(policy) is not null)
+            .Select(policy => policy.Record.VirtualHost);
+
     /// <summary>A counter that increases with each policy change.</summary>
     public long PolicyChanges { get; private set; }
 

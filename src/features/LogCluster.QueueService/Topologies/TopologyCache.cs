@@ -104,6 +104,16 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         }
     }
 
+    /// <summary>The auto-delete exchanges whose deletion was postponed.</summary>
+    public List<AmqpExchange> AbandonedExchanges
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _state.Exchanges.Where(exchange => exchange.Record.IsAbandoned && _state.BindingsFrom[exchange.Id].Count == 0)];
+        }
+    }
+
     private TopicImage? Topic => node.Image.FindTopic(SystemTopic.AmqpTopology.Name);
 
     public AmqpExchange? FindExchange(string virtualHost, string name)
@@ -139,11 +149,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         lock (_lock)
         {
             if (_limitedHosts.Policies != (_state, _state.PolicyChanges))
-            {
-                var limits = _state.Policies.Where(policy => policy.Record.IsOperator && QueueOptions.LengthLimitOf(policy) is not null);
-                _limitedHosts = ((_state, _state.PolicyChanges), [.. limits.Select(policy => policy.Record.VirtualHost)]);
-            }
-
+                _limitedHosts = ((_state, _state.PolicyChanges), [.. _state.LimitedHosts]);
             return _limitedHosts.Names.Contains(virtualHost);
         }
     }

@@ -122,6 +122,8 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         var known = State.FindBinding(binding)?.Record;
         if (known is not null && known.Id != binding.Id)
             return null;
+        if (State.Find(binding.Source) is AmqpExchange { Record.IsAbandoned: true } reused)
+            SetAbandoned(reused, isAbandoned: false);
         binding = CopyOf(binding);
         binding.Id = known?.Id ?? node.NewId();
         if (known is null)
@@ -245,10 +247,21 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
     {
         Write(binding.Record.Id, null);
         if (
-            State.Find(binding.Record.Source) is AmqpExchange { Record.IsAutoDelete: true } source
-            && State.BindingsFrom[source.Id].Count == 0
+            State.Find(binding.Record.Source) is not AmqpExchange { Record.IsAutoDelete: true } source
+            || State.BindingsFrom[source.Id].Count > 0
         )
+            return;
+        if (source.DelayQueue is not null && State.LimitedHosts.Contains(source.VirtualHost, StringComparer.Ordinal))
+            SetAbandoned(source, isAbandoned: true);
+        else
             Delete(source.Id);
+    }
+
+    private void SetAbandoned(AmqpExchange exchange, bool isAbandoned)
+    {
+        var changed = CopyOf(exchange.Record);
+        changed.IsAbandoned = isAbandoned;
+        Write(changed.Id, changed);
     }
 
     private ChangeResult? Create(Uuid id, string owner, IMessage value)

@@ -28,6 +28,9 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>Whether record expiry is paused after a restore, until an operator resumes it.</summary>
     public bool SuspendsExpiry { get; init; }
 
+    /// <summary>Whether a declared queue owns the topic, so that its length limits apply to producers.</summary>
+    public bool IsOfQueue { get; init; }
+
     /// <summary>The topic's schema validation settings; null if it requires no schemas.</summary>
     public SchemaDemand? Schemas { get; init; }
 

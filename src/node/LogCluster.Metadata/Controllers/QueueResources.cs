@@ -34,6 +34,12 @@ public static class QueueResources
         ("unclean.leader.election.enable", "false"),
     ];
 
+    /// <summary>Returns whether a name ends like the storage of a queue or delayed exchange, which spares other topics a lookup.</summary>
+    public static bool HasSuffix(string name) =>
+        name.EndsWith(NameSuffix, StringComparison.Ordinal)
+        || name.EndsWith("-delayed", StringComparison.Ordinal)
+        || name.EndsWith("-due", StringComparison.Ordinal);
+
     /// <summary>Returns the id of the AMQP queue that owns a topic or group; null if no queue owns it.</summary>
     public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => QueueIdIn(image.ConfigsOf(resource));
 

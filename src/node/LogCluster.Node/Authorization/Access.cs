@@ -178,8 +178,8 @@ public readonly struct Access
             && RocketMqResources.OwnerOf(resource.Name, image) is { } owner
         )
             return DecideByOwner(operation, owner, decision);
-        if (decision.IsAllowed && FindDenialOfQueue(operation, resource) is { } denial)
-            return new(false, "an ACL for its queue says so", denial);
+        if (decision.IsAllowed && IsQueueStorage(resource))
+            return FindDenialOfQueue(operation, resource) ?? decision;
         return
             decision is { IsAllowed: false, Rule: null }
             && !UsesOnlyAcls
@@ -203,20 +203,32 @@ public readonly struct Access
             _ => Decide(operation, owner),
         };
 
-    /// <summary>Returns the ACL that denies an operation on the AMQP queue backed by this topic or group; null if there is none.</summary>
-    private Acl? FindDenialOfQueue(AclOperation operation, Resource storage) =>
-        storage.Name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal)
+    private bool IsQueueStorage(Resource storage) =>
+        QueueResources.HasSuffix(storage.Name)
         && storage.Type is ResourceType.Topic or ResourceType.Group
         && _authorizer.Image is { } image
         && QueueResources.QueueIdOf(
             new(storage.Type == ResourceType.Topic ? ConfigResource.TopicType : ConfigResource.GroupType, storage.Name),
             image
         )
-            is not null
-        && image.Acls.Set.Find(_caller, operation, new(storage.Type, storage.Name[..^QueueResources.NameSuffix.Length]))
-            is { Permission: PermissionType.Deny } rule
-            ? rule
+            is not null;
+
+    /// <summary>Returns the denial of an operation by an ACL or a limit of the queue that owns this topic or group, or null.</summary>
+    private AccessDecision? FindDenialOfQueue(AclOperation operation, Resource storage)
+    {
+        if (
+            storage.Name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal)
+            && Acls?.Find(_caller, operation, new(storage.Type, storage.Name[..^QueueResources.NameSuffix.Length]))
+                is { Permission: PermissionType.Deny } rule
+        )
+            return new(false, "an ACL for its queue says so", rule);
+        return
+            operation is AclOperation.Read or AclOperation.Write or AclOperation.Delete
+            && _authorizer.QueueStorage.Current?.IsLockedOut(_caller, storage.Name) == true
+            && !IsNode
+            ? new(false, "max-connections=0 or max-channels=0 locks the user out of its queue")
             : null;
+    }
 
     private Fault? CheckWork(ConfigResource resource, List<(string Key, string? Value)> settings, ExchangeSource? source)
     {

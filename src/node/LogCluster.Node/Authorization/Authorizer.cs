@@ -36,7 +36,7 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 
     public bool IsReady => policy is null || _image is not null;
 
-    /// <summary>Grants access to the storage of queues, once the queue service has started.</summary>
+    /// <summary>Applies the rules of queues to their storage, once the queue service has started.</summary>
     public ExtensionPoint<IQueueStorageAccess> QueueStorage { get; } = new();
 
     /// <summary>Returns the catalog entries that may apply to a caller. Only principals of the type User have any.</summary>

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
@@ -63,6 +64,21 @@ public sealed class TopicService(
             CheckDeletion(access, topic.Name, topic.TopicId)
             ?? CheckSystemTopic(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId))
         );
+        if (config.DeleteTopicEnable && authorizer.QueueStorage.Current is { } queues)
+        {
+            var image = metadata.Current;
+            var names = request
+                .TopicNames.Union(request.Topics.Select(NameOf), StringComparer.Ordinal)
+                .Where(image.Topics.ContainsKey)
+                .ToList();
+            var faults = names.Zip(await names.Select(queues.PrepareDeletionAsync).InOrderAsync()).ToDictionary(StringComparer.Ordinal);
+            deniedNames.AddRange(TakeDenied(request.TopicNames, name => faults.GetValueOrDefault(name)));
+            denied.AddRange(TakeDenied(request.Topics, topic => faults.GetValueOrDefault(NameOf(topic))));
+
+            string NameOf(DeleteTopicsRequest.DeleteTopicState topic) =>
+                topic.Name ?? image.TopicNamesById.GetValueOrDefault(topic.TopicId) ?? "";
+        }
+
         var response = await DeleteAllowedAsync(request, CallOf(sender, ApiKey.DeleteTopics, version));
         foreach (var topic in response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None))
             authorizer.Audit.Changed(sender.Caller, sender.Request, $"deleted topic/{topic.Name}");

@@ -83,6 +83,7 @@ public static class TopicSettings
             IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image) && BackupKeys.Selects(named.Name, node),
             IsRestoring = topic.RestoreIncomplete,
             SuspendsExpiry = isRestored,
+            IsOfQueue = topic.AmqpQueueId is { Length: > 0 },
             Schemas = DemandOf(topic),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)

@@ -38,6 +38,11 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
     /// <summary>Writes the cluster's own records to a system topic. Never pass data that a client supplied.</summary>
     public Task<RoutedResult> WriteSystemRecordsAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
 
+    /// <summary>Returns an error if the topic belongs to a queue that an operator's limit has closed to producers, or null.</summary>
+    public ValueTask<Fault?> CheckCapacityAsync(string topic, int recordCount) =>
+        node.Authorizer.QueueStorage.Current?.CheckCapacityAsync(topic, recordCount, static (count, bytes) => count > 0 && bytes > 0)
+        ?? default;
+
     private Task<RoutedResult> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
         node.Partitions.FindSystemTopic(batch.Topic.Name) is null
             ? RouteAsync(sender, batch)

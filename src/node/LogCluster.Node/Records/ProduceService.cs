@@ -20,6 +20,7 @@ namespace LogCluster.Node.Records;
 /// <item>Its bytes count in the client's quota, also if they are refused.</item>
 /// <item>The client needs WRITE on each topic, and on its transactional id.</item>
 /// <item>The coordinator of a transaction verifies the partitions that do not know it yet (KIP-890).</item>
+/// <item>A client's batch for a declared queue must fit the length limits of operator policies.</item>
 /// <item>Each batch is appended, unless its topic is internal: only coordinators write there.</item>
 /// <item>A batch with a schema that this node does not know gets a second attempt, after the node has read the newest schemas.</item>
 /// <item><see cref="AcknowledgeAsync"/> waits for the replicas or the disk.</item>
@@ -45,7 +46,7 @@ public sealed class ProduceService(
 
     /// <summary>
     /// Appends the batches and sets their results; their memory is not used afterwards. Completes synchronously unless it must verify a
-    /// transaction or validate schemas. To preserve record order, a connection must not start another call until then.
+    /// transaction, validate schemas or query a queue. To preserve record order, a connection must not start another call until then.
     /// </summary>
     public ValueTask AppendAsync(in Client client, ProduceCall call)
     {
@@ -153,7 +154,7 @@ public sealed class ProduceService(
             if (batch.HasResult)
                 continue;
             var partition = node.Partitions.Find(batch.Topic, batch.Partition);
-            if (partition?.Settings.Schemas is { Key: SchemaValidation.Full } or { Value: SchemaValidation.Full })
+            if (ValidatesFully(partition) || (call.IsOfClient && partition is { Settings.IsOfQueue: true }))
                 return AppendInTurnsAsync(call, transaction);
             if (!TryAppend(call, batch, partition, transaction))
                 return RefreshAndAppendAsync(call, transaction);
@@ -162,21 +163,49 @@ public sealed class ProduceService(
         return default;
     }
 
-    /// <summary>Appends batches that need full validation. A long batch takes several turns, so other users are not blocked.</summary>
+    private static bool ValidatesFully(Partition? partition) =>
+        partition?.Settings.Schemas is { Key: SchemaValidation.Full } or { Value: SchemaValidation.Full };
+
+    /// <summary>
+    /// Appends batches that require a capacity check or full validation. A long validation takes several turns, so other users are not
+    /// blocked.
+    /// </summary>
     private async ValueTask AppendInTurnsAsync(ProduceCall call, ProducedTransaction? transaction)
     {
         foreach (var batch in call.Batches.Where(batch => !batch.HasResult))
         {
-            while (
-                !await schemas.Required.RunInTurnAsync(call.User ?? Principal.Anonymous, () =>
-                    TryAppend(call, batch, node.Partitions.Find(batch.Topic, batch.Partition), transaction)
-                )
-            )
+            if (call.IsOfClient && Find() is { Settings.IsOfQueue: true, IsLeader: true } queue)
+                batch.QueueFault = await CheckCapacityAsync(queue, batch);
+            while (!(ValidatesFully(Find()) ? await schemas.Required.RunInTurnAsync(call.User ?? Principal.Anonymous, Attempt) : Attempt()))
             {
                 if (batch.PausedCheck is null)
                     call.HasFreshSchemas = await schemas.Required.TryRefreshAsync();
             }
+
+            Partition? Find() => node.Partitions.Find(batch.Topic, batch.Partition);
+
+            bool Attempt() => TryAppend(call, batch, Find(), transaction);
         }
+    }
+
+    /// <summary>Checks a batch against its queue's limits. A duplicate passes, because the queue already contains its records.</summary>
+    private ValueTask<Fault?> CheckCapacityAsync(Partition partition, ProducedBatch batch)
+    {
+        if (
+            node.Authorizer.QueueStorage.Current is not { } queues
+            || batch.Records.IsNull
+            || RecordBatchHeader.TryRead(batch.Records.Memory.Span, out var header) != BatchReadStatus.Complete
+            || header.RecordCount <= 0
+            || partition.Log.FindProducer(header.ProducerId)?.FindDuplicate(header) is not null
+        )
+            return default;
+        var (countedOffset, count, recordBytes) = (partition.LastStableOffset, header.RecordCount, header.SizeBytes / header.RecordCount);
+        return queues.CheckCapacityAsync(partition.TopicPartition.Topic, count, (freeCount, freeBytes) =>
+        {
+            // The queue has not counted unreplicated batches and open transactions. This batch provides an estimate of their size.
+            var uncounted = partition.Log.LogEndOffset - countedOffset;
+            return uncounted + count <= freeCount && uncounted * recordBytes < freeBytes;
+        });
     }
 
     /// <summary>Appends a batch and sets its result. Returns false if validation is paused or requires refreshed schemas.</summary>
@@ -225,6 +254,13 @@ public sealed class ProduceService(
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");
         if (call.IsOfClient && limits.Admit(partition, batch.Records.Memory.Span) is { } beyondLimit)
             return ProduceResult.Refused(beyondLimit.Code, beyondLimit.Message);
+        if (batch.QueueFault is { } full)
+        {
+            if (full.Code.IsRetriable())
+                transaction?.ExpectRetry(partition);
+            return ProduceResult.Refused(full.Code, full.Message);
+        }
+
         if (call.LeavesHeadroom && !headroom.Admits(partition))
             return ProduceResult.Refused(ErrorCode.KafkaStorageError);
         if (call.IsPipelined && HasUnknownProducer(partition, batch))
@@ -335,6 +371,9 @@ public sealed class ProducedBatch(TopicKey topic, int partition, RecordData reco
 
     /// <inheritdoc cref="RoutedBatch.Deferred"/>
     internal DeferredValues? Deferred { get; init; }
+
+    /// <summary>The reason why the topic's queue rejects the batch, or null.</summary>
+    internal Fault? QueueFault { get; set; }
 
     internal bool HasResult => _result is not null;
 

@@ -133,7 +133,8 @@ public sealed class ManagementClient(Cluster cluster)
 
     internal Task PurgeAsync(string host, string name) => ChangeAsync("DELETE", ["queues", host, name, "contents"]);
 
-    internal Task DeleteAsync(string host, string name) => ChangeAsync("DELETE", ["queues", host, name]);
+    internal Task DeleteAsync(string host, string name, bool force) =>
+        ChangeAsync("DELETE", ["queues", host, name], query: force ? "?force=true" : "");
 
     internal Task CloseAsync(string connection) => ChangeAsync("DELETE", ["connections", connection]);
 
@@ -299,13 +300,13 @@ public sealed class ManagementClient(Cluster cluster)
         ResultOf(await cluster.CallAnyAsync(RpcCalls.ReadAmqp, new() { Method = "GET", Target = PathOf(path) }));
 
     /// <summary>Sends a change request. It never retries on another broker, because the first broker may have applied the change.</summary>
-    internal async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
+    internal async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null, string query = "")
     {
         var broker = await cluster.AnyAsync();
         var request = new HttpCall
         {
             Method = method,
-            Target = PathOf(path),
+            Target = PathOf(path) + query,
             Body = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
         };
         return ResultOf(await cluster.CallAnyAsync(RpcCalls.ChangeAmqp, request)) switch

@@ -16,6 +16,10 @@ public sealed class QueueDeletion(AdminClient admin, QueueInfo queue)
         return [new PlanWarning.ShareGroupDeleted(queue.Name, queue.Topics)];
     }
 
-    public Task ApplyAsync() =>
-        queue.IsDeclared ? new ManagementClient(admin.Cluster).DeleteAsync(queue.Vhost, queue.Name) : admin.Groups.DeleteAsync(queue.Name);
+    /// <summary>Deletes the queue.</summary>
+    /// <param name="force">Whether to discard the dead letters that wait at an operator's length limit.</param>
+    public Task ApplyAsync(bool force = false) =>
+        queue.IsDeclared
+            ? new ManagementClient(admin.Cluster).DeleteAsync(queue.Vhost, queue.Name, force)
+            : admin.Groups.DeleteAsync(queue.Name);
 }

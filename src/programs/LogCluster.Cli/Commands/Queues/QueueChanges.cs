@@ -264,6 +264,7 @@ internal static class QueueChanges
     public static LogctlCommand Delete(CommonOptions common)
     {
         var execute = ExecuteOption.Create();
+        var force = new Option<bool>("--force") { Description = "Also discard dead letters that wait at an operator's length limit." };
         var command = new LogctlCommand(
             "delete",
             "Delete an AMQP queue and its messages, or a share group but not its topics.",
@@ -271,13 +272,14 @@ internal static class QueueChanges
         )
         {
             execute,
+            force,
         };
         return command.WithQueueChange(common, async (context, queue) =>
         {
             var deletion = new QueueDeletion(context.Admin, queue);
             var warnings = deletion.Plan();
             if (context.Get(execute))
-                await deletion.ApplyAsync();
+                await deletion.ApplyAsync(context.Get(force));
             using (var rows = context.Rows("queue", "vhost", "ready", "action"))
                 rows.Write(queue.Name, queue.Vhost, queue.Figures.Ready, ExecuteOption.Action(context, execute, "delete"));
             ExecuteOption.Remind(context, execute, warnings);

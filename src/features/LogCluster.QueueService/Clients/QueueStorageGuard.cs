@@ -1,0 +1,65 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>Applies the queue service's rules to Kafka requests for a queue's topic and group (decision 0042). Thread-safe.</summary>
+internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageAccess
+{
+    private static readonly Fault UnknownLength = new(ErrorCode.NotEnoughReplicas, "The queue's length is not known yet. Retry.");
+
+    private readonly StorageAccess _storage = new(frontend.Node, frontend.Topology);
+
+    private TopologyCache Topology => frontend.Topology;
+
+    public bool Permits(Caller caller, AclOperation operation, Resource resource) => _storage.Permits(caller, operation, resource);
+
+    public bool IsLockedOut(Caller caller, string topic) =>
+        new SessionPermissions(frontend.Node, caller).FindLockout(_storage.FindOwner(topic)?.VirtualHost) is not null;
+
+    public async ValueTask<Fault?> CheckCapacityAsync(string topic, int recordCount, Func<long, long, bool> fits)
+    {
+        if (_storage.FindQueue(topic) is not { } queue)
+            return IsUnloaded(topic) ? UnknownLength : null;
+        if (!Topology.HasOperatorLimit(queue.VirtualHost) || !QueueCapacityCheck.MayReject(queue, Topology))
+            return null;
+        if (await frontend.Writers.Rooms.ForProducersAsync(queue) is not var (room, backpressure))
+            return UnknownLength;
+        var full = await backpressure.FindFullTargetsAsync();
+        if (!await backpressure.AllowsAsync(full, recordCount))
+            return Violation($"The dead letters of {queue} wait at the length limit of an operator policy. Run logctl health.");
+        if (!fits(room.Messages, room.BodyBytes))
+            return Violation(
+                $"The batch would exceed the length limit that an operator policy sets for {queue}. "
+                    + "Consume its messages, send smaller batches, or raise the limit."
+            );
+        backpressure.Use(full, recordCount);
+        await backpressure.ChargeAsync();
+        return null;
+    }
+
+    public async Task<Fault?> PrepareDeletionAsync(string topic)
+    {
+        if (IsUnloaded(topic) && frontend.Node.LeaderOf(frontend.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name), 0) != NodeId.None)
+            return new(ErrorCode.RequestTimedOut, $"Cannot delete {topic}, because this node has not loaded its queue yet. Retry.");
+        var queues = Topology.Queues.FindAll(queue => queue.Record.Topic == topic || queue.Record.DelayTopic == topic);
+        var obstacles = await queues.Select(frontend.Remover.FlushAsync).InOrderAsync();
+        return obstacles.FindIndex(obstacle => obstacle is not null) is >= 0 and var index
+            ? Violation($"Cannot delete the topic of {queues[index]}: {obstacles[index]}.")
+            : null;
+    }
+
+    /// <summary>Returns whether a topic belongs to a queue, and this node has not read the topology since it started.</summary>
+    private bool IsUnloaded(string topic) =>
+        Topology.AppliedOffset < 0
+        && frontend.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name) is not null
+        && QueueResources.QueueIdOf(ConfigResource.Topic(topic), frontend.Node.Image) is not null;
+
+    private static Fault Violation(string message) => new(ErrorCode.PolicyViolation, message);
+}
