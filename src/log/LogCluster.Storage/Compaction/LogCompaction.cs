@@ -46,9 +46,9 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         if (latest.EndOffset == range.FirstDirtyOffset)
             yield break;
         var transactions = new CompactedTransactions(aborted);
-        var (nowMs, retentionMs) = IsClockTrusted ? (wallClockMs, log.Config.DeleteRetentionMs) : (0, long.MaxValue);
-        var producers = log.GetActiveProducers(nowMs).ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(latest, producers, retentionMs, nowMs) { RetainedFromOffset = RetainedFromOffset() };
+        var (trustedMs, retentionMs) = IsClockTrusted ? (wallClockMs, log.Config.DeleteRetentionMs) : (0, long.MaxValue);
+        var producers = log.GetActiveProducers(trustedMs).ToDictionary(producer => producer.ProducerId);
+        using var compactor = new BatchCompactor(latest, producers, retentionMs, trustedMs) { RetainedFromOffset = RetainedFromOffset() };
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (
             var group in SegmentGroups.Of(
