@@ -18,8 +18,8 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
     /// <summary>The APIs whose cost to check, by name and with commas, or <c>all</c>.</summary>
     public string? Costs { get; private init; }
 
-    /// <summary>Fuzzes the AMQP listener of one node.</summary>
-    public bool IsAmqp { get; private init; }
+    /// <summary>The protocol whose listener to fuzz on one node, amqp or rocketmq; null for Kafka.</summary>
+    public string? Protocol { get; private init; }
 
     /// <summary>Null if the arguments are invalid.</summary>
     public static FuzzOptions? Parse(string[] args)
@@ -46,8 +46,8 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
                 case "--costs":
                     options = options with { Costs = value };
                     break;
-                case "--protocol" when value == "amqp":
-                    options = options with { IsAmqp = true };
+                case "--protocol" when value is "amqp" or "rocketmq":
+                    options = options with { Protocol = value };
                     break;
                 case "--frame":
                     options = options with { FrameHex = value };

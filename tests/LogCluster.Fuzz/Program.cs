@@ -3,8 +3,9 @@ using LogCluster.Fuzz;
 using LogCluster.Fuzz.Amqp;
 using LogCluster.Fuzz.Costs;
 using LogCluster.Fuzz.Nodes;
+using LogCluster.Fuzz.RocketMq;
 
-// Usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P] | --costs all|API,... | --protocol amqp] | --frame HEX
+// Usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P] | --costs all|API,... | --protocol amqp|rocketmq] | --frame HEX
 // The exit code is 1 after a finding, and 2 for invalid arguments.
 // Frame I of seed S depends only on S + I, so --seed with the printed number starts with that frame.
 if (FuzzOptions.Parse(args) is not { } options)
@@ -22,8 +23,8 @@ if (options.FrameHex is { } hex)
     return outcome.Fault is null ? 0 : 1;
 }
 
-if (options.IsAmqp)
-    return await AmqpFuzzer.RunAsync(options) ? 0 : 1;
+if (options.Protocol is { } protocol)
+    return await (protocol == "amqp" ? AmqpFuzzer.RunAsync(options) : RocketMqFuzzer.RunAsync(options)) ? 0 : 1;
 if (options.Costs is not null)
     return await CostCheck.RunAsync(options) == 0 ? 0 : 1;
 if (options.Nodes > 0)
