@@ -8,7 +8,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, rocketmq, "
         + "amqp-limits, amqp-transactions, transactions, durability, outages, clocks, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
 
@@ -28,6 +28,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         ("exchanges", 20),
         ("amqp", 20),
         ("amqp-selectors", 40),
+        ("rocketmq", 40),
         ("amqp-limits", 20),
         ("amqp-transactions", 40),
         ("cluster", 20),

@@ -16,6 +16,7 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
     /// <summary>The estimated memory of a request without its frame.</summary>
     private const int OverheadBytes = (2 << 10) + QueueReader.UnreservedBytes;
 
+    private const int LingerMs = 200;
     private const int PullsMax = 20_000;
     private const int UnsentBytesMax = 8 << 20;
 
@@ -74,6 +75,8 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
                 ? new RemotingException(ResponseCode.Unavailable, AuthenticationThrottle.RetryAdvice)
                 : new(ResponseCode.NoPermission, "Authentication failed: each request requires the signature of a valid access key.");
         await RespondAsync(command, Reject(command, rejection));
+        // Closing a socket with unread requests resets it, which can discard the response.
+        await node.DelayAsync(LingerMs);
         throw new IOException(rejection.Message);
     }
 

@@ -18,6 +18,7 @@ internal static class LoggedState
         nameof(ClassicGroup.PreviousState),
         nameof(ClassicGroup.MemberJoinedInitially),
         nameof(ClassicGroup.RebalanceStart),
+        nameof(ClassicGroup.RocketMq),
         nameof(ClassicGroup.IsEmptied),
         nameof(ClassicGroup.SyncedAtMs),
         nameof(ClassicGroup.JoinTimer),

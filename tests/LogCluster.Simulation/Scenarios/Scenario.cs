@@ -12,6 +12,7 @@ using LogCluster.Simulation.Outages;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
 using LogCluster.Simulation.Registrations;
+using LogCluster.Simulation.RocketMq;
 using LogCluster.Simulation.Transactions;
 
 namespace LogCluster.Simulation.Scenarios;
@@ -31,6 +32,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
         new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Bugs]),
+        new("rocketmq", RocketMqScenario.Run, [.. RocketMqScenario.Bugs]),
         new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Bugs]),
         new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Bugs]),
         new("amqp-transactions", BankScenario.Run, [.. BankScenario.Bugs]),

@@ -83,6 +83,8 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
 
     public void Send(string exchange, ExchangeMessage message)
     {
+        if (message.Checks > 1 && !node.Failpoints.RepeatsCheckBacks)
+            return;
         var memory = node.Budgets.Deliveries.ShareOf(Tenants.UserOf(exchange));
         var bytes = (2L * (message.Value?.Length ?? 0)) + QueueReader.UnreservedBytes;
         if (node.Image.FindTopic(exchange) is not { } topic || BuildCheckBack(topic, message) is not { } offer || !memory.TryAcquire(bytes))
@@ -116,7 +118,7 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
 
     private static string IdOf(long token, string group) => $"{token}:{group}";
 
-    private static long TokenOf(Message message, string user)
+    private long TokenOf(Message message, string user)
     {
         var hash = new XxHash64();
         hash.Append(
@@ -124,7 +126,7 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
                 $"{user} {message.Flag} {string.Concat(message.Properties.OrderBy(one => one.Key, StringComparer.Ordinal))}"
             )
         );
-        hash.Append(message.Body.Span);
+        hash.Append(node.Failpoints.HashesBodies ? message.Body.Span : []);
         return (long)(hash.GetCurrentHashAsUInt64() >> 1);
     }
 

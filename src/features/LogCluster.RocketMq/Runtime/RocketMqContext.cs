@@ -54,6 +54,8 @@ internal sealed class RocketMqContext : ILinkHost
 
     public RocketMqMetrics Metrics { get; }
 
+    public RocketMqFailpoints Failpoints => field ??= Host.Node.InjectedOr(RocketMqFailpoints.None);
+
     public ILogger Logger { get; }
 
     public NodeLinks Links { get; }

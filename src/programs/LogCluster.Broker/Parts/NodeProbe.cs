@@ -9,6 +9,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
+using LogCluster.RocketMq.Runtime;
 using LogCluster.SchemaRegistry.Log;
 using LogCluster.StateMachines;
 using LogCluster.Tiering.Segments;
@@ -63,6 +64,9 @@ internal sealed record NodeProbe
     /// <summary>Injects bugs into AMQP.</summary>
     public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.None;
 
+    /// <summary>Injects bugs into the RocketMQ protocol.</summary>
+    public RocketMqFailpoints RocketMq { get; init; } = RocketMqFailpoints.None;
+
     /// <summary>Injects bugs into the schema registry.</summary>
     public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.None;
 
@@ -79,5 +83,5 @@ internal sealed record NodeProbe
     public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
 
     /// <summary>The values that modules look up by type.</summary>
-    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, Registry, Tiering, Backup];
+    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, RocketMq, Registry, Tiering, Backup];
 }

@@ -6,7 +6,7 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.RocketMq;
 
 /// <summary>
-/// Commits and resets the offsets of a RocketMQ group. An offset that is reset beside running members is <em>pending</em>: it is stored
+/// Commits and resets the offsets of a RocketMQ group. A reset offset is <em>pending</em>: it is stored
 /// with <see cref="CommittedOffset.ReplacedUnderHold"/>, and only a commit that names the reset can overwrite it. A node names the reset
 /// once its consumer has moved to the new offset.
 /// </summary>
@@ -75,7 +75,7 @@ internal static class RocketMqOffsets
             }
 
             moves.Add(ResetHistory.MoveOf(position.Topic, position.Partition, old, position.Offset));
-            Write(request.Group, position, members.Connected.Any() ? Math.Max(0, old?.Offset ?? 0) : null, decision);
+            Write(request.Group, position, replaced: Math.Max(0, old?.Offset ?? 0), decision);
         }
 
         if (moves.Count > 0)
