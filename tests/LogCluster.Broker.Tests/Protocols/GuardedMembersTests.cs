@@ -6,6 +6,7 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Records;
 using LogCluster.QueueService;
 using LogCluster.Replication.InSync;
+using LogCluster.RocketMq;
 using LogCluster.Storage;
 
 namespace LogCluster.Broker.Tests.Protocols;
@@ -51,11 +52,16 @@ public sealed class GuardedMembersTests
     [Theory]
     [InlineData(typeof(ApiTable))]
     [InlineData(typeof(AmqpNode))]
-    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol)
+    // This module has its own links, and writes to managed topics as the node. RocketMqSecurityTests covers the preceding checks.
+    [InlineData(typeof(RocketMqModule), "NodeLinks", "TryCreateAsync", "WriteAsNodeAsync")]
+    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol, params string[] allowed)
     {
         var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
         Assert.NotEmpty(used);
-        var unguarded = used.Where(member => !Harmless[member.Type].Contains(member.Name.Replace("get_", "", StringComparison.Ordinal)));
+        var unguarded = used.Where(member =>
+            !allowed.Contains(member.Type)
+            && !Harmless[member.Type].Concat(allowed).Contains(member.Name.Replace("get_", "", StringComparison.Ordinal))
+        );
         Assert.False(unguarded.Any(), $"Call a service instead of {string.Join(", ", unguarded.Select(one => $"{one.Type}.{one.Name}"))}");
     }
 

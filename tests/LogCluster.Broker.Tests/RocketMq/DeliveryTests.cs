@@ -1,0 +1,173 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.RocketMq.Wire;
+using static LogCluster.Simulation.RocketMq.RocketMqClient;
+
+namespace LogCluster.Broker.Tests.RocketMq;
+
+/// <summary>Delays, retries, half messages, filters, and records that Kafka clients have written.</summary>
+public sealed class DeliveryTests : IDisposable
+{
+    private const string Waits = "suspendTimeoutMillis=15000";
+
+    private readonly TestBroker _broker = new(Listener);
+
+    public void Dispose() => _broker.Dispose();
+
+    [Fact]
+    public void Properties_that_an_exchange_would_interpret_survive_a_delay_a_restart_and_a_retry()
+    {
+        var properties = $"x-action=cancel x-delay-ms=soon x-partition=0 rocketmq-fields=1 {new string('n', 300)}=long";
+        _broker.RunRocketMq(client => client.SendAsync("t", "m", $"DELAY=3 {properties}", queue: 1));
+        _broker.Kill();
+        _broker.Start();
+        _broker.RunRocketMq(async client =>
+        {
+            Assert.Equal(["m"], BodiesOf(await client.PullAsync("g", "t", 0, $"queueId=1 {Waits}")));
+            await client.CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={1L << 48}").ExpectAsync();
+            var retried = Assert.Single(MessagesOf(await client.PullAsync("g", "%RETRY%g", 0, Waits)));
+            Assert.StartsWith(
+                properties,
+                string.Join(' ', retried.Properties.Select(one => $"{one.Key}={one.Value}")),
+                StringComparison.Ordinal
+            );
+            Assert.Equal((1, "t"), (retried.Attempts, retried["RETRY_TOPIC"]));
+            await client.CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={1L << 62} maxReconsumeTimes=1").ExpectAsync();
+            Assert.Equal(2, Assert.Single(MessagesOf(await client.PullAsync("g", "%DLQ%g", 0))).Attempts);
+        });
+    }
+
+    [Fact]
+    public void A_send_back_for_another_message_id_stores_nothing() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "m", "UNIQ_KEY=new");
+            await client
+                .CallAsync(RequestCode.SendBack, "group=g originTopic=t offset=0 originMsgId=old")
+                .ExpectAsync(ResponseCode.NotFound);
+        });
+
+    [Fact]
+    public void A_retried_half_message_arrives_once_and_the_first_decision_wins() =>
+        _broker.RunRocketMq(async client =>
+        {
+            const string Half = "TRAN_MSG=true UNIQ_KEY=same";
+            await client.SendAsync("t", "yes", Half);
+            var (yes, no) = (await client.SendAsync("t", "yes", Half), await client.SendAsync("t", "no", Half));
+            foreach (var (half, commits) in new[] { (no, false), (no, true), (yes, true), (yes, true), (yes, false) })
+                await client.EndAsync(half, commits).ExpectAsync();
+            await _broker.Delay(TimeSpan.FromSeconds(40));
+            Assert.Equal(["yes"], BodiesOf(await client.PullAsync("g", "t", 0)));
+            Assert.Empty(client.Pushed);
+        });
+
+    [Fact]
+    public void Kafka_clients_cannot_change_an_exchange_and_it_is_deleted_with_its_topic() =>
+        _broker.RunRocketMq(async client =>
+        {
+            const string Exchange = "t.rmq.delayed";
+            await client.SendAsync("t", "old", "DELAY=2");
+            using var kafka = await _broker.ConnectAsync();
+            Assert.Equal(ErrorCode.InvalidRecord, await ProduceAsync(kafka, Exchange, count: 1));
+            var change = new IncrementalAlterConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = 2,
+                        ResourceName = Exchange,
+                        Configs = [new() { Name = "exchange.bindings", Value = "other" }],
+                    },
+                ],
+            };
+            Assert.Equal(ErrorCode.InvalidConfig, (await kafka.CallAsync(change, 1)).Responses[0].ErrorCode);
+            Assert.Equal(
+                [ErrorCode.PolicyViolation, ErrorCode.None, ErrorCode.UnknownTopicOrPartition],
+                [await DeleteAsync(Exchange), await DeleteAsync("t"), await DeleteAsync(Exchange)]
+            );
+
+            async Task<ErrorCode> DeleteAsync(string topic) =>
+                (await kafka.CallAsync(new DeleteTopicsRequest { TopicNames = [topic] }, 5)).Responses[0].ErrorCode;
+        });
+
+    [Fact]
+    public void A_delayed_message_is_rejected_if_its_topic_would_reject_it_or_its_exchange_name_is_taken() =>
+        _broker.RunRocketMq(async client =>
+        {
+            using var kafka = await _broker.ConnectAsync();
+            var request = new CreateTopicsRequest();
+            foreach (var name in new[] { "t", "t.rmq.delayed" })
+                request.Topics.Add(
+                    new()
+                    {
+                        Name = name,
+                        NumPartitions = 1,
+                        ReplicationFactor = 1,
+                        Configs = [new() { Name = "cleanup.policy", Value = "compact" }],
+                    }
+                );
+            await kafka.CallAsync(request, 7);
+            await client.CallAsync(SendOf("t", "m", "DELAY=1")).ExpectAsync(ResponseCode.MessageIllegal, "key");
+            await client.CallAsync(SendOf("t", "m", "DELAY=1 KEYS=k")).ExpectAsync(ResponseCode.SystemError, "t.rmq.delayed");
+            var sends = await Task.WhenAll(
+                Enumerable.Range(0, 6).Select(index => client.CallAsync(SendOf("t", "m", index == 3 ? "" : "KEYS=k")))
+            );
+            Assert.Equal([0, 0, 0, 13, 0, 0], sends.Select(response => response.Code));
+        });
+
+    [Fact]
+    public void A_large_compressed_Kafka_batch_is_pulled_in_order_with_its_keys_and_text_headers() =>
+        _broker.RunRocketMq(async client =>
+        {
+            const int Count = 8_000;
+            await client.CallAsync(RequestCode.UpdateTopic, "topic=shop%t readQueueNums=1 writeQueueNums=1 perm=6").ExpectAsync();
+            using var kafka = await _broker.ConnectAsync();
+            Assert.Equal(ErrorCode.None, await ProduceAsync(kafka, "shop.t", Count));
+            var messages = MessagesOf(await client.PullAsync("g", "shop%t", 0));
+            while (messages.Count < Count)
+                messages.AddRange(MessagesOf(await client.PullAsync("g", "shop%t", messages.Count).ExpectAsync()));
+            Assert.Equal(Enumerable.Range(0, Count).Select(number => $"{number}"), messages.Select(message => message["n"]));
+            Assert.Equal(["n", "KEYS", "UNIQ_KEY"], messages[0].Properties.Keys);
+            var found = await client.CallAsync(RequestCode.QueryMessage, $"topic=shop%t maxNum=32 key={messages[17]["UNIQ_KEY"]}");
+            Assert.Equal(17, Assert.Single(MessagesOf(found)).Offset);
+        });
+
+    [Theory]
+    [InlineData("n > 9", 0)]
+    [InlineData("n BETWEEN 9.5 AND 10 AND ok = TRUE", 0)]
+    [InlineData("TAGS STARTSWITH 're' AND TAGS NOT CONTAINS 'x' AND TAGS ENDSWITH 'd'", 0)]
+    [InlineData("NOT TAGS > 1", 20)]
+    [InlineData("missing <> 'a'", 20)]
+    [InlineData("TAGS LIKE 'r%'", 23)]
+    [InlineData("n + 1 = 11", 23)]
+    public void SQL92_has_the_conversions_and_operators_of_RocketMQ(string expression, int expected) =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "m", "TAGS=red n=10 ok=true");
+            await client
+                .PullAsync("g", "t", 0, $"expressionType=SQL92 subscription={expression.Replace(' ', '\t')}")
+                .ExpectAsync((ResponseCode)expected);
+        });
+
+    private async Task<ErrorCode> ProduceAsync(TestConnection kafka, string topic, int count)
+    {
+        using var batch = new RecordBatchBuilder { Codec = CompressionCodec.Gzip };
+        for (var number = 0; number < count; number++)
+            batch.Append(
+                _broker.ClientTime.WallClockMs(),
+                "key"u8,
+                new byte[100],
+                [RecordHeader.OfText("n", $"{number}"), RecordHeader.Of("binary", [0, 1])]
+            );
+        var request = new ProduceRequest
+        {
+            Acks = -1,
+            TimeoutMs = 1_000,
+            TopicData = [new() { Name = topic, PartitionData = [new() { Records = new(batch.Build()) }] }],
+        };
+        return (await kafka.CallAsync(request, 9)).Responses[0].PartitionResponses[0].ErrorCode;
+    }
+}

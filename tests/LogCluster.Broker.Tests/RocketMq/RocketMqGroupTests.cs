@@ -1,0 +1,101 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.RocketMq.Wire;
+using static LogCluster.Simulation.RocketMq.RocketMqClient;
+
+namespace LogCluster.Broker.Tests.RocketMq;
+
+public sealed class RocketMqGroupTests : IDisposable
+{
+    private readonly TestBroker _broker = new(
+        Listener,
+        ("offsets.retention.minutes", "1"),
+        ("offsets.retention.check.interval.ms", "10000")
+    );
+
+    public RocketMqGroupTests() =>
+        _broker.RunRocketMq(async client =>
+        {
+            foreach (var body in "abc")
+                await client.SendAsync("t", $"{body}");
+        });
+
+    public void Dispose() => _broker.Dispose();
+
+    [Fact]
+    public void A_lock_outlives_its_connection_and_a_restart_by_a_minute()
+    {
+        _broker.RunRocketMq(async owner => Assert.True(await owner.TryLockAsync("g", "t")));
+        _broker.Kill();
+        _broker.Start();
+        _broker.Run(async () =>
+        {
+            using var rival = await _broker.OpenRocketMqAsync("rival");
+            await rival.HeartbeatAsync("g", "t").ExpectAsync();
+            Assert.Equal(["rival"], await rival.MembersAsync("g"));
+            await _broker.Delay(TimeSpan.FromSeconds(55));
+            Assert.False(await rival.TryLockAsync("g", "t"));
+            await _broker.Delay(TimeSpan.FromSeconds(10));
+            Assert.True(await rival.TryLockAsync("g", "t"));
+        });
+    }
+
+    [Fact]
+    public void A_reset_survives_stale_commits_and_a_restart_until_the_consumer_has_moved()
+    {
+        _broker.RunRocketMq(async client =>
+        {
+            await client.CommitAsync("g", "t", 3);
+            await client.CallAsync(RequestCode.ResetOffsets, "group=g topic=t queueId=0 offset=1").ExpectAsync();
+        });
+        _broker.Kill();
+        _broker.Start();
+        _broker.RunRocketMq(async client =>
+        {
+            await client.CommitAsync("g", "t", 3);
+            Assert.Equal("1", (await client.PullAsync("g", "t", 3).ExpectAsync(ResponseCode.OffsetMoved))["nextBeginOffset"]);
+            Assert.Equal(["b", "c"], BodiesOf(await client.PullAsync("g", "t", 1)));
+            await client.CommitAsync("g", "t", 2);
+            Assert.Equal(2, await client.CommittedAsync("g", "t"));
+        });
+    }
+
+    [Fact]
+    public void A_running_consumer_skips_nothing_in_a_recreated_topic() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.PullAsync("g", "t", 0).ExpectAsync();
+            await client.CallAsync(RequestCode.DeleteTopic, "topic=t").ExpectAsync();
+            foreach (var body in "vwxyz")
+                await client.SendAsync("t", $"{body}");
+            await client.CommitAsync("g", "t", 3);
+            Assert.Equal("0", (await client.PullAsync("g", "t", 3).ExpectAsync(ResponseCode.OffsetMoved))["nextBeginOffset"]);
+            Assert.Equal(5, BodiesOf(await client.PullAsync("g", "t", 0)).Count);
+        });
+
+    [Fact]
+    public void Offsets_do_not_expire_and_Kafka_consumers_can_take_over_only_an_empty_group() =>
+        _broker.RunRocketMq(async client =>
+        {
+            using var kafka = await _broker.ConnectAsync();
+            var join = new JoinGroupRequest
+            {
+                GroupId = "g",
+                SessionTimeoutMs = 30_000,
+                RebalanceTimeoutMs = 30_000,
+                ProtocolType = "consumer",
+                Protocols = [new() { Name = "range" }],
+            };
+            await client.HeartbeatAsync("g", "t").ExpectAsync();
+            await client.CommitAsync("g", "t", 2);
+            Assert.Equal(ErrorCode.InconsistentGroupProtocol, (await kafka.CallAsync(join, 3)).ErrorCode);
+            var left = await kafka.CallAsync(new LeaveGroupRequest { GroupId = "g", Members = [new() { MemberId = client.Id }] }, 4);
+            Assert.Equal(ErrorCode.UnknownMemberId, left.Members[0].ErrorCode);
+            await client.CallAsync(RequestCode.Unregister, "consumerGroup=g").ExpectAsync();
+            await _broker.Delay(TimeSpan.FromSeconds(100));
+            Assert.Equal(2, await client.CommittedAsync("g", "t"));
+            Assert.Equal(ErrorCode.None, (await kafka.CallAsync(join, 3)).ErrorCode);
+            await client.HeartbeatAsync("g", "t").ExpectAsync(ResponseCode.NoPermission, "Kafka clients use this group");
+        });
+}

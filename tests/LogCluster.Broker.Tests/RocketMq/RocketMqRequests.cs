@@ -1,0 +1,35 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.RocketMq.Wire;
+using LogCluster.Simulation.RocketMq;
+
+namespace LogCluster.Broker.Tests.RocketMq;
+
+/// <summary>Connects RocketMQ clients to test nodes, and checks their responses.</summary>
+internal static class RocketMqRequests
+{
+    /// <summary>The settings of <see cref="AclRequests.WithLogins"/>, with a RocketMQ listener that requires signatures.</summary>
+    public static (string Key, string Value)[] Signed =>
+        [.. AclRequests.WithLogins, ("rocketmq.listeners", $"SASL_PLAINTEXT://:{RocketMqClient.Port}")];
+
+    public static async Task<RocketMqClient> OpenRocketMqAsync(this TestBroker broker, string id = "client", string? user = null) =>
+        new(await broker.OpenChannelAsync(RocketMqClient.Port), broker.ClientTime, id) { Credentials = user is null ? null : (user, "p") };
+
+    public static async Task<RocketMqClient> OpenRocketMqAsync(this TestCluster cluster, int node, string id = "client") =>
+        new(await cluster.OpenChannelAsync(node, RocketMqClient.Port), cluster.ClientTime, id);
+
+    public static void RunRocketMq(this TestBroker broker, Func<RocketMqClient, Task> scenario, string? user = null) =>
+        broker.Run(async () =>
+        {
+            using var client = await broker.OpenRocketMqAsync(user: user);
+            await scenario(client);
+        });
+
+    /// <summary>Asserts the code of a response, and a part of its remark.</summary>
+    public static async Task<Command> ExpectAsync(this Task<Command> call, ResponseCode code = ResponseCode.Success, string remark = "")
+    {
+        var response = await call;
+        Assert.True(response.Code == (int)code, $"Expected {code}, but got {(ResponseCode)response.Code}: {response.Remark}");
+        Assert.Contains(remark, response.Remark ?? "", StringComparison.Ordinal);
+        return response;
+    }
+}

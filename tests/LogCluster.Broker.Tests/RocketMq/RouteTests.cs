@@ -1,0 +1,54 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.RocketMq.Wire;
+using LogCluster.Simulation.RocketMq;
+using static LogCluster.Simulation.RocketMq.RocketMqClient;
+
+namespace LogCluster.Broker.Tests.RocketMq;
+
+public sealed class RouteTests : IDisposable
+{
+    private readonly TestCluster _cluster = TestCluster.Combined(
+        3,
+        Listener,
+        ("rocketmq.broker.listeners", "PLAINTEXT://:10911"),
+        ("default.replication.factor", "3")
+    );
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public void A_route_names_the_other_nodes_as_write_only_aliases_and_replaces_a_dead_one()
+    {
+        Assert.Equal(["broker-a 6 2", "broker-a-1 2 1", "broker-a-2 2 3"], RouteAt(2));
+        _cluster.Kill(1);
+        Assert.Equal(["broker-a 6 2", "broker-a-1 2 3", "broker-a-2 2 3"], RouteAt(2));
+        _cluster.Start(1);
+        Assert.Equal(["broker-a 6 1", "broker-a-1 2 2", "broker-a-2 2 3"], RouteAt(1));
+    }
+
+    [Fact]
+    public void A_stopping_node_leaves_the_routes_and_serves_its_clients_until_they_have_refreshed_theirs()
+    {
+        RocketMqClient? client = null;
+        _cluster.Run(async () => await (client = await _cluster.OpenRocketMqAsync(3)).SendAsync("t", "before"));
+        var stopping = _cluster.End(3);
+        Assert.DoesNotContain(RouteAt(3).Concat(RouteAt(1)), broker => broker.EndsWith('3'));
+        _cluster.Run(() => client!.SendAsync("t", "after 30 s"));
+        _cluster.World.RunUntil(stopping, TimeSpan.FromSeconds(15), "the shutdown");
+    }
+
+    /// <summary>Returns the name, permissions and node id of each broker in a route, 15 seconds from now.</summary>
+    private List<string> RouteAt(int node)
+    {
+        List<string> brokers = [];
+        _cluster.Run(async () =>
+        {
+            await _cluster.Delay(TimeSpan.FromSeconds(15));
+            using var client = await _cluster.OpenRocketMqAsync(node);
+            var route = JsonOf(await client.CallAsync(RequestCode.GetRoute, "topic=TBW102"));
+            foreach (var (broker, queues) in route["brokerDatas"]!.AsArray().Zip(route["queueDatas"]!.AsArray()))
+                brokers.Add($"{queues!["brokerName"]} {queues["perm"]} {$"{broker!["brokerAddrs"]!["0"]}".Split(":10911")[0][^1]}");
+        });
+        return brokers;
+    }
+}
