@@ -48,7 +48,7 @@ internal sealed class RemotingFrames(Random random, FrameSource source)
             id,
             flags: code == 14 ? 2 : 0,
             fields,
-            random.Next(8) == 0 ? source.Mutate(body, random) : body,
+            body.Length > 0 && random.Next(8) == 0 ? source.Mutate(body, random) : body,
             isBinary: random.Next(2) == 0
         );
     }
