@@ -1,24 +1,27 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Controllers;
-using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Pauses the running groups that subscribe to the restored topics, until their members have revoked all partitions. Otherwise a member
-/// would continue at its position in the deleted topic. The group coordinators resume the groups by themselves (decision 0043).
+/// Pauses the restored topics in the running groups that subscribe to them, so that the members continue at the restored offsets instead of
+/// their cached positions. The group coordinators resume the groups by themselves (decision 0043).
 /// </summary>
 internal sealed class SubscriberPause(BackupContext node, StepSender steps, RestorePlan plan)
 {
     private IEnumerable<PlannedTopic> Topics => plan.Topics.Where(topic => topic.IsPending);
 
-    /// <summary>Adds the groups that the restore would pause to the preview.</summary>
-    public async Task PreviewAsync()
+    /// <summary>Adds the running groups to the preview, and plans the offsets that they lack.</summary>
+    public async Task PlanAsync()
     {
-        if (plan.OlderBroker is not { } older)
-            Report(await SendAsync(isPreview: true, []));
-        else if (Topics.Any(topic => topic.Name == topic.Saved.Name && topic.Positions.Count > 0))
+        var running = plan.OlderBroker is null ? await SendAsync(isPreview: true) : [];
+        var saved = Topics.SelectMany(topic => topic.Positions).Select(position => position.Group).ToHashSet(StringComparer.Ordinal);
+        running.ForEach(group => group.HasCommits |= saved.Contains(group.Name));
+        Report(running);
+        foreach (var topic in Topics)
+            PlanFirstOffsets(topic, running.Where(group => group.HasCommits && group.Topics.Contains(topic.Name)).Select(group => group.Name));
+        if (plan.OlderBroker is { } older && Topics.Any(topic => topic.Name == topic.Saved.Name && topic.Positions.Count > 0))
             plan.AddDifferences(
                 $"Running groups cannot be paused until broker {older} is upgraded, so they may skip records. "
                     + "Stop their members before the restore."
@@ -30,12 +33,9 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
     {
         if (plan.OlderBroker is not null)
             return;
-        var groups = await SendAsync(isPreview: false, []);
+        var groups = await SendAsync(isPreview: false);
         Report(groups);
-        // Members commit as they revoke partitions, so only the partitions that still lack an offset afterwards get one.
-        if (groups.Where(group => group.HasRevoked).SelectMany(group => group.Uncommitted).ToList() is [_, ..] uncommitted)
-            await SendAsync(isPreview: false, await AtLogStartAsync(uncommitted));
-        if (groups.FindAll(group => !group.HasRevoked || group.Uncommitted.Count > 0) is [_, ..] pending)
+        if (groups.FindAll(group => group is { HasCommits: true, HasRevoked: false }) is [_, ..] pending)
             throw new IOException(
                 $"members of {Excerpt.OfNames(pending.ConvertAll(group => group.Name))} have not revoked their partitions yet"
             );
@@ -43,38 +43,38 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
 
     private void Report(List<SubscriberList.SubscribedGroup> groups)
     {
-        var restored = Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
         plan.AddNotes(
-            groups.Select(group => $"Group {group.Name} is running. The restore pauses it briefly, and resumes it at the restored offsets.")
+            from one in groups
+            where one.HasCommits
+            select $"Group {one.Name} is running. The restore pauses it briefly, and resumes it at the restored offsets."
         );
-        plan.AddNotes(
-            from subscriber in groups
-            from position in subscriber.Uncommitted
-            where !restored.Contains(position.Topic)
-            select $"Group {subscriber.Name} resumes at the first record in the partitions of {position.Topic} without a committed offset."
+        plan.AddDifferences(
+            from one in groups
+            where !one.HasCommits
+            select $"Group {one.Name} is running but commits no offsets, so the restore cannot set its position. With "
+                + $"auto.offset.reset=latest, it may skip the first new records of {Excerpt.OfNames(one.Topics)}."
         );
     }
 
-    /// <summary>Sets each position to its log start offset, because <c>auto.offset.reset=latest</c> would skip new records.</summary>
-    private async Task<List<SavedPosition>> AtLogStartAsync(List<SavedPosition> positions)
+    /// <summary>
+    /// Starts groups at the log start where they have no offset, because <c>auto.offset.reset=latest</c> would skip new records. This
+    /// includes groups that seem stopped: a running librdkafka consumer leaves its group while its only topic is missing.
+    /// </summary>
+    private void PlanFirstOffsets(PlannedTopic topic, IEnumerable<string> running)
     {
-        foreach (var same in positions.GroupBy(position => position.TopicId))
+        var committed = topic.Positions.ToLookup(position => position.Group, position => position.Partition, StringComparer.Ordinal);
+        var former = topic.Name == topic.Saved.Name && plan.Archive.Id == node.BackupId ? committed.Select(group => group.Key) : [];
+        foreach (var group in running.Union(former, StringComparer.Ordinal))
         {
-            var topic = node.Image.FindTopic(same.Key) ?? throw new IOException($"the topic {same.First().Topic} has just changed");
-            var ranges = plan.Topics.Find(one => one.Id == topic.Id)?.Saved.Partitions
-                ?? await steps.ReadOffsetRangesAsync(
-                    topic,
-                    same.Select(one => one.Partition).Where(topic.Partitions.ContainsKey).Distinct()
-                );
-            var starts = ranges.ToDictionary(range => range.Index, range => range.StartOffset);
-            foreach (var position in same)
-                position.Offset = starts.GetValueOrDefault(position.Partition);
+            var missing = topic.Saved.Partitions.ExceptBy(committed[group], saved => saved.Index).ToList();
+            foreach (var saved in missing)
+                topic.Positions.Add(new() { Group = group, Topic = topic.Name, Partition = saved.Index, Offset = saved.StartOffset });
+            if (missing.Exists(saved => saved.StartOffset < saved.EndOffset))
+                plan.Report.Notes.Add($"Group {group} starts at the first record where it has no committed offset in {topic.Name}.");
         }
-
-        return positions;
     }
 
-    private async Task<List<SubscriberList.SubscribedGroup>> SendAsync(bool isPreview, List<SavedPosition> firstCommits)
+    private async Task<List<SubscriberList.SubscribedGroup>> SendAsync(bool isPreview)
     {
         if (Topics.Select(topic => topic.Name).ToList() is not [_, ..] names)
             return [];
@@ -84,7 +84,6 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
                 Shards = shards,
                 Topics = names,
                 IsPreview = isPreview,
-                FirstCommits = firstCommits,
             }
         );
         return [.. parts.SelectMany(part => part.Groups)];

@@ -13,7 +13,6 @@ internal static class StepValidation
             UploadPackRequest { BytesMax: <= 0 or > PackBytesLimit } => $"a pack has 1 to {PackBytesLimit} bytes",
             UploadPackRequest pack when pack.Partitions.Exists(saved => saved.CopiedOffset < 0) => "an offset is negative",
             CaptureOffsetsRequest step when step.Topics.Exists(topic => topic.Name.Length > byte.MaxValue) => "a topic name is too long",
-            PauseSubscribersRequest pause when pause.FirstCommits.Exists(one => one.Offset < 0) => "an offset is negative",
             SavedOffsetList { Positions: [] } or SavedShareList { Shares: [] } => "it names no group",
             SavedShareList list when HasDuplicates(list.Shares.ConvertAll(share => (share.TopicId, share.Partition))) =>
                 "it repeats a partition",

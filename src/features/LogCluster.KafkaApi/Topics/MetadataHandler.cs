@@ -122,9 +122,10 @@ public sealed class MetadataHandler(
         var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
         if (topic is not null && denial is null && !image.IsRestoring(topic.Name))
             return Describe(image, topic);
+        if (topic is not null && denial is null && !byId)
+            return DescribeRestoring(image, topic);
         var error =
             byId ? ErrorCode.UnknownTopicId
-            : topic is not null ? ErrorCode.LeaderNotAvailable
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
             : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
             : ErrorCode.UnknownTopicOrPartition;
@@ -135,6 +136,18 @@ public sealed class MetadataHandler(
             Name = byId ? unnamed : wanted.Name,
             TopicId = wanted.TopicId,
         };
+    }
+
+    /// <summary>
+    /// Describes a topic that is being restored as having no leaders. After an error for the whole topic, librdkafka postpones its next
+    /// JoinGroup request, and so stops consuming its other topics.
+    /// </summary>
+    private static MetadataResponse.MetadataResponseTopic DescribeRestoring(MetadataImage image, TopicImage topic)
+    {
+        var described = Describe(image, topic);
+        foreach (var partition in described.Partitions)
+            (partition.ErrorCode, partition.LeaderId) = (ErrorCode.LeaderNotAvailable, NodeId.None.Value);
+        return described;
     }
 
     private static MetadataResponse.MetadataResponseTopic Describe(MetadataImage image, TopicImage topic) =>

@@ -482,7 +482,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             (machine, _) => machine.PauseSubscribers(request),
             _ => null,
             settings.CommitTimeout,
-            mayWrite: request.FirstCommits.Count > 0
+            mayWrite: false
         );
 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>

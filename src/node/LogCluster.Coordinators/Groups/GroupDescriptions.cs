@@ -74,7 +74,7 @@ internal static class GroupDescriptions
     public static GroupSummary Summary(Group group, GroupDecisionBuilder decision) =>
         new(group.Type, group.StateName, [.. group.Summarize(decision.Image)])
         {
-            IsHeld = group.IsHeldIn(decision.Image),
+            IsHeld = group.HasPauseIn(decision.Image),
             IsHoldEffective = group.IsHoldEffective(decision),
             ExpectedDelayMs = decision.ConfigOf(group.Id).Long(GroupSample.ExpectedDelayKey),
             Offsets = decision

@@ -1,6 +1,6 @@
 using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
-using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -9,46 +9,46 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// Pauses a group before a restored topic becomes visible, so that its members discard their cached positions (decision 0043). The pause
-/// is a lease in memory. It ends when its topics become visible or are deleted, or when the restore stops renewing it.
+/// Withholds the partitions of restored topics from a group until they become visible, so that its members discard their cached positions
+/// (decision 0043). The pause is a lease in memory. It also ends when the topics are deleted, or when the restore stops renewing it.
 /// </summary>
-internal sealed class RestorePause(List<string> topics)
+/// <param name="isOfWholeGroup">Whether all topics are paused. Kafka Streams requires that, because its tasks span topics.</param>
+internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
 {
     /// <summary>Exceeds the timeout of a restore step, so that one slow broker does not resume the groups of the others.</summary>
     private const int LeaseMs = 10_000;
 
+    public bool IsOfWholeGroup => isOfWholeGroup;
+
     public bool AppliesIn(MetadataImage image) => topics.Exists(image.IsRestoring);
+
+    public IReadOnlyList<string> TopicsIn(MetadataImage image) => topics.FindAll(image.IsRestoring);
 
     /// <summary>Lists the running subscribers of one shard, and pauses them unless the request is a preview.</summary>
     public static SubscriberList Decide(PauseSubscribersRequest request, GroupDecisionBuilder decision)
     {
         var (response, restored) = (new SubscriberList(), request.Topics.ToHashSet(StringComparer.Ordinal));
-        var firstCommits = request.FirstCommits.ToLookup(one => one.Group, StringComparer.Ordinal);
         foreach (var entry in decision.Table.All)
         {
             if (entry.Group is not { IsEmpty: false } group || SubscriptionOf(entry).Where(restored.Contains).ToList() is not [_, ..] read)
                 continue;
-            var uncommitted = FirstCommits.FindMissing(entry, SubscriptionOf(entry).Select(decision.Image.FindTopic).OfType<TopicImage>());
-            if (!request.IsPreview && read.Exists(decision.Image.IsRestoring))
-            {
-                FirstCommits.Write(firstCommits[entry.Id].IntersectBy(uncommitted.Select(KeyOf), KeyOf), decision);
-                new RestorePause(read).Begin(group, decision);
-            }
-
-            response.Groups.Add(
-                new()
-                {
-                    Name = entry.Id,
-                    HasRevoked = group.IsHoldEffective(decision),
-                    Uncommitted = uncommitted,
-                }
-            );
+            var hasCommits = entry.CommitsEndOffset > 0;
+            if (!request.IsPreview && hasCommits && read.Exists(decision.Image.IsRestoring))
+                new RestorePause(read, group is not (ConsumerGroup or ClassicGroup { Protocol: not Holds.StreamsProtocol })).Begin(group, decision);
+            response.Groups.Add(new() { Name = entry.Id, Topics = read, HasCommits = hasCommits, HasRevoked = HasRevoked(group, read, decision) });
         }
 
         return response;
-
-        static (string, Uuid, int) KeyOf(RestorePoint.SavedPosition one) => (one.Topic, one.TopicId, one.Partition);
     }
+
+    private static bool HasRevoked(Group group, List<string> read, GroupDecisionBuilder decision) =>
+        group switch
+        {
+            ClassicGroup classic when !group.IsHeldIn(decision.Image) => Holds.HasRevoked(classic, read, decision.Timers.ElapsedMs),
+            // A member may still own the partitions under the id of the deleted topic.
+            ConsumerGroup modern => modern.Members.SelectMany(member => member.Owned).All(id => decision.Image.FindTopic(id.TopicId) is { } topic && !read.Contains(topic.Name)),
+            _ => group.IsHoldEffective(decision),
+        };
 
     /// <summary>Returns the topics for which members may cache positions. Share group members cache none.</summary>
     private static IEnumerable<string> SubscriptionOf(GroupEntry entry) =>
@@ -62,7 +62,7 @@ internal sealed class RestorePause(List<string> topics)
     private void Begin(Group group, GroupDecisionBuilder decision)
     {
         Set(group, this);
-        Invariant.Check(group.IsHeldIn(decision.Image));
+        Invariant.Check(group.HasPauseIn(decision.Image));
         decision.Schedule(
             LeaseMs,
             () => 0,

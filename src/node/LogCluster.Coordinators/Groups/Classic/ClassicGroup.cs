@@ -75,6 +75,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// </summary>
     public bool? IsEmptied { get; set; }
 
+    /// <summary>The topics that a restore has removed from the current assignment; null if unknown. Not persisted.</summary>
+    public IReadOnlyList<string>? WithheldTopics { get; set; }
+
     public HostTimer? JoinTimer { get; set; }
 
     public HostTimer? SyncTimer { get; set; }

@@ -48,10 +48,11 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
     public override IEnumerable<TopicIdPartition> WantedBy(ConsumerMember member, MetadataImage image)
     {
         var matches = MatchesOf(member.Regex) ?? ValueSet<string>.Empty;
+        var paused = PausedTopicsIn(image);
         return base.WantedBy(member, image)
             .Where(partition =>
                 image.TopicNamesById.TryGetValue(partition.TopicId, out var topic)
-                && (member.Topics.Contains(topic) || matches.Contains(topic))
+                && (member.Topics.Contains(topic) || matches.Contains(topic)) && !paused.Contains(topic, StringComparer.Ordinal)
             );
     }
 

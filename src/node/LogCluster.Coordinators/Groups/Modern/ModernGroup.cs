@@ -80,7 +80,7 @@ internal abstract class ModernGroup(string id) : Group(id)
 
     private List<TopicImage> TopicsIn(MetadataImage image) => [.. Topics.Select(image.FindTopic).OfType<TopicImage>()];
 
-    private long WithPause(long hash, MetadataImage image) => IsHeldIn(image) ? unchecked(hash + 1) : hash;
+    private long WithPause(long hash, MetadataImage image) => unchecked(hash + (IsHeldIn(image) ? 1 : 2 * PausedTopicsIn(image).Count));
 }
 
 /// <summary>The members and the target assignment of a <see cref="ModernGroup"/>.</summary>

@@ -31,7 +31,7 @@ internal static class TargetAssignments
                 group.BumpEpoch(
                     new(
                         RebalanceCause.TopicsChanged,
-                        group.IsHeldIn(decision.Image) ? "it is paused" : "its topics changed, or it was resumed"
+                        group.HasPauseIn(decision.Image) ? "it is paused" : "its topics changed, or it was resumed"
                     ),
                     decision
                 );
