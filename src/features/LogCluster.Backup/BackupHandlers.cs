@@ -44,8 +44,9 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.UploadPack, request => PackWriter.CopyAsync(Node, request));
         AddStep(RpcCalls.RestoreExtents, request => new ExtentRestorer(Node).AppendAsync(request));
         AddStep(RpcCalls.DescribeDiskSpace, _ => Task.FromResult(new ExtentRestorer(Node).DescribeSpace()));
+        AddStep(RpcCalls.DescribeDeletedLogs, _ => Task.FromResult(Node.Partitions.Deleted.Describe()));
         AddStep(RpcCalls.FinishLog, request =>
-            new LogRestorer(Node, request.TargetId, request.Partition).FinishAsync(request.ReservedSchemaId)
+            new LogRestorer(Node, request.TargetId, request.Partition).FinishAsync(request.ReservedSchemaId, request.NextOffsetMin)
         );
         AddStepWithoutResult(RpcCalls.UpdateBackedUpOffsets, request => Marks.ReleaseAsync(request));
         AddStepWithoutResult(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));

@@ -57,6 +57,9 @@ public static class WarningText
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
             PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
+            PlanWarning.PositionsCached w =>
+                $"Group {w.Group} is running. Stop it before the topic is recreated: clients without truncation detection, such as "
+                    + "kafkajs and librdkafka before 2.1, would keep their positions and skip records.",
             PlanWarning.GroupOvertaken w =>
                 $"Group {w.Group} has not consumed all deleted records. With auto.offset.reset=latest, it also skips the remaining "
                     + "records. To prevent that, stop or pause the group, and move it to the new start with logctl offsets reset.",

@@ -82,6 +82,9 @@ internal sealed record PlannedTopic(
 
     public List<SavedPosition> Positions { get; } = [];
 
+    /// <summary>The end offset of each partition when the topic was deleted, where it is known.</summary>
+    public Dictionary<int, long> DeletedEndOffsets { get; } = [];
+
     public bool IsPending => Item.State == RestoreState.Pending;
 }
 

@@ -43,6 +43,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         planner.PlanTopicsAndQueues();
         planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));
         await new SubscriberPause(node, steps, plan).PlanAsync();
+        await new LogContinuity(node, steps, plan).PlanAsync();
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
         if (!request.IgnoresDiskSpace)

@@ -13,7 +13,7 @@ namespace LogCluster.Backup.Restoring;
 /// <code>
 /// 1. create    the topics, hidden from clients, and the queues that own them: now no client can take their names
 /// 2. state     owners, permissions, the settings of groups, committed offsets and the states of queues
-/// 3. fill      the logs
+/// 3. fill      the logs, and continue them beyond the offsets and leader epochs of the deleted logs
 /// 4. connect   exchanges and bindings, so that no dead letter or due message finds its way missing
 /// 5. pause     the running groups that subscribe to the topics, until their members have discarded their positions
 /// 6. show      the topics that are complete, which resumes those groups
@@ -56,6 +56,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             _topology.DeclareAsync
         );
         await FillAsync();
+        foreach (var some in new LogContinuity(node, steps, plan).EpochRecords().Chunk(RecordsPerRequest))
+            await retries.RunAsync(() => AppendAsync(some));
         FailQueuesWithoutTopics();
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
         await _topology.ConnectAsync();

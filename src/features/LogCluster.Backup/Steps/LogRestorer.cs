@@ -61,7 +61,7 @@ internal sealed class LogRestorer
     }
 
     /// <summary>Completes a filled log: aborts open transactions, rewinds an exchange, flushes, and sets the log start offset.</summary>
-    public async Task<RestoreLogResponse> FinishAsync(int reservedSchemaId)
+    public async Task<RestoreLogResponse> FinishAsync(int reservedSchemaId, long nextOffsetMin)
     {
         if (_saved.StartOffset == _saved.EndOffset)
             SkipTo(_saved.EndOffset);
@@ -69,6 +69,7 @@ internal sealed class LogRestorer
             throw new IOException($"the new leader of {_partition.TopicPartition} lacks records");
         if (_node.Failpoints.AbortsOpenTransactions)
             AbortTransactions(long.MaxValue, _node.Runtime.WallClockMs);
+        SkipTo(nextOffsetMin);
         if (reservedSchemaId > 0)
             ReserveSchemaId(reservedSchemaId);
         if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))

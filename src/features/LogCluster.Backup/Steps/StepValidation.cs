@@ -6,6 +6,9 @@ internal static class StepValidation
     /// <summary>The largest accepted pack size: several times what the backup coordinator requests.</summary>
     private const int PackBytesLimit = 32 << 20;
 
+    /// <summary>The largest gap at the end of a restored log, which takes one segment per two billion offsets.</summary>
+    private const long GapOffsetsMax = 1L << 42;
+
     /// <summary>Returns why a request is invalid, or null.</summary>
     public static string? FaultOf(IMessage request) =>
         request switch
@@ -13,6 +16,7 @@ internal static class StepValidation
             UploadPackRequest { BytesMax: <= 0 or > PackBytesLimit } => $"a pack has 1 to {PackBytesLimit} bytes",
             UploadPackRequest pack when pack.Partitions.Exists(saved => saved.CopiedOffset < 0) => "an offset is negative",
             CaptureOffsetsRequest step when step.Topics.Exists(topic => topic.Name.Length > byte.MaxValue) => "a topic name is too long",
+            RestoreLogRequest log when log.NextOffsetMin - log.Partition.EndOffset > GapOffsetsMax => "the offset gap is too large",
             SavedOffsetList { Positions: [] } or SavedShareList { Shares: [] } => "it names no group",
             SavedShareList list when HasDuplicates(list.Shares.ConvertAll(share => (share.TopicId, share.Partition))) =>
                 "it repeats a partition",

@@ -140,6 +140,8 @@ public static class RpcCalls
         new(RpcId.DescribeDiskSpace, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<PauseSubscribersRequest, SubscriberList> PauseSubscribers { get; } =
         new(RpcId.PauseSubscribers, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, DeletedLogList> DescribeDeletedLogs { get; } =
+        new(RpcId.DescribeDeletedLogs, ClusterAction, SmallBytes, StepSeconds, Idempotent);
 
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =

@@ -47,6 +47,13 @@ public sealed class PartitionReads
         try
         {
             var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted, user);
+            // kafkajs does not advance past a response that contains only an empty batch, such as the gap that a restore leaves.
+            if (user is not null && read.Slice is { Length: RecordBatchHeader.Size } empty && read.NextOffset < end)
+            {
+                empty.Dispose();
+                read = Log.ReadForConsumer(read.NextOffset, bytesMax, end, minOneBatch, readCommitted, user);
+            }
+
             if (read.Error != ErrorCode.None && !read.IsPending && !read.IsRemote)
                 return Fail(read, offset);
             return new PartitionRead(read.Error, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)

@@ -44,6 +44,12 @@ internal abstract class Group(string id)
     /// </summary>
     public abstract bool IsSubscribed(string topic);
 
+    /// <summary>
+    /// The latest topics that were deleted while the members consumed them; null before the first. If one is recreated, the members start
+    /// at its first record, which <c>auto.offset.reset=latest</c> would skip. Not persisted.
+    /// </summary>
+    public List<string>? LostTopics { get; set; }
+
     /// <summary>The pause that a restore has requested; null without one. Not persisted.</summary>
     public RestorePause? RestorePause { get; set; }
 

@@ -34,6 +34,8 @@ internal sealed class ControllerState
 
     public BrokerSessions Sessions { get; } = new();
 
+    public DeletedEpochs DeletedEpochs { get; } = new();
+
     /// <summary>Called whenever a tenant limit rejects a request.</summary>
     public Action<TenantLimit>? LimitReport { get; init; }
 
@@ -62,6 +64,8 @@ internal sealed class ControllerState
 
     public void Apply(IMetadataRecord record, long offset)
     {
+        if (record is RemoveTopicRecord removed && Image.FindTopic(removed.TopicId) is { } topic)
+            DeletedEpochs.Add(topic);
         _builder.Apply(record);
         NextOffset = offset + 1;
         _isStale = true;

@@ -17,12 +17,25 @@ internal static class RestoredRecords
     public static MetadataDecision<RpcResult<EmptyMessage>> Decide(ControllerState state, RestoreMetadataRequest request) =>
         state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale ? new(new Fault(stale, null), [])
         : state.Image.FindObstacle(ReleaseLevel.V011) is { } obstacle ? new(new Fault(ErrorCode.InvalidRequest, obstacle), [])
-        : new(new EmptyMessage(), MissingIn(state.Image, request.Records));
+        : new(new EmptyMessage(), Select(state, request.Records.ConvertAll(MetadataRecordCodec.Read)));
 
-    private static List<IMetadataRecord> MissingIn(MetadataImage image, IEnumerable<ReadOnlyMemory<byte>> records)
+    private static List<IMetadataRecord> Select(ControllerState state, List<IMetadataRecord> records) =>
+        [.. MissingIn(state.Image, records), .. records.OfType<PartitionRecord>().SelectMany(wanted => RaiseEpoch(state, wanted))];
+
+    /// <summary>Raises the leader epoch of a hidden partition to the requested one, and above those of its deleted predecessors.</summary>
+    private static IEnumerable<PartitionRecord> RaiseEpoch(ControllerState state, PartitionRecord wanted)
+    {
+        if (state.Image.FindTopic(wanted.TopicId) is not { } topic || !state.Image.IsRestoring(topic.Name))
+            yield break;
+        var epoch = new LeaderEpoch(Math.Max(wanted.LeaderEpoch, state.DeletedEpochs.NextOf(topic.Name)));
+        if (topic.Partitions.GetValueOrDefault(wanted.PartitionId) is { } current && current.LeaderEpoch < epoch)
+            yield return MetadataImageRecords.Partition(topic.Id, wanted.PartitionId, current with { LeaderEpoch = epoch, PartitionEpoch = current.PartitionEpoch + 1 });
+    }
+
+    private static List<IMetadataRecord> MissingIn(MetadataImage image, List<IMetadataRecord> records)
     {
         var acls = image.Acls.ById.Values.ToHashSet();
-        return [.. records.Select(MetadataRecordCodec.Read).Where(IsMissing)];
+        return records.FindAll(IsMissing);
 
         bool IsMissing(IMetadataRecord record) =>
             record switch

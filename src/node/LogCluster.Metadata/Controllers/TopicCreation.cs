@@ -21,6 +21,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     private readonly ExchangeGraph _exchanges = new(state.Image);
     private readonly ControllerDefaults _defaults = state.Defaults;
     private readonly ClusterView _view = state.View;
+    private readonly DeletedEpochs _deletedEpochs = state.DeletedEpochs;
     private readonly List<IMetadataRecord> _records = [];
     private readonly SortedDictionary<string, string> _collisions = new(StringComparer.Ordinal);
     private readonly SettingsBudget _settings = new();
@@ -107,6 +108,10 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         _limits.Add(topic.Name, placement.Count);
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
+        // Epoch 0 shows that a queue never had another leader. A restore raises the epoch after it has filled the log.
+        var keepsEpoch = topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
+        var firstEpoch = keepsEpoch ? 0 : _deletedEpochs.NextOf(topic.Name);
+        partitions.ForEach(partition => partition.LeaderEpoch = firstEpoch);
         if (!validateOnly)
             _records.AddRange([
                 new TopicRecord

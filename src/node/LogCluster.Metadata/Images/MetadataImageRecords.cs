@@ -145,7 +145,7 @@ public static class MetadataImageRecords
             Features = [.. controller.Features.Select(feature => feature.Value.ToWire(feature.Key))],
         };
 
-    private static PartitionRecord Partition(Uuid topicId, int index, PartitionImage partition) =>
+    internal static PartitionRecord Partition(Uuid topicId, int index, PartitionImage partition) =>
         new()
         {
             PartitionId = index,

@@ -57,6 +57,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     public LogDirectorySet Directories => directories;
 
+    public DeletedLogs Deleted { get; } = new();
+
     /// <summary>
     /// Called under the lock when a partition's log directory differs from the metadata. Receives the actual directory id.
     /// </summary>
@@ -505,8 +507,13 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     {
         if (!_indexes.TryGetValue(topicId, out var indexes))
             return;
-        foreach (var index in indexes.ToList())
-            Remove(_byId[(topicId, index)]);
+        foreach (var partition in indexes.ConvertAll(index => _byId[(topicId, index)]))
+        {
+            Remove(partition);
+            if (config.Current.BackupUrl is { Length: > 0 })
+                Deleted.Add(partition, context.Self, WallClockMs);
+        }
+
         _indexes.Remove(topicId);
     }
 

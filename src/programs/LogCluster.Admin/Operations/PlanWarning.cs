@@ -59,6 +59,9 @@ public abstract record PlanWarning
 
     public sealed record OffsetsLost(string Group) : PlanWarning;
 
+    /// <summary>A running group consumes a deleted topic, and some clients would keep their positions in a recreated one.</summary>
+    public sealed record PositionsCached(string Group) : PlanWarning;
+
     /// <summary>A trim passes a group's committed offset, so its consumers apply <c>auto.offset.reset</c>.</summary>
     public sealed record GroupOvertaken(string Group) : PlanWarning;
 

@@ -39,6 +39,7 @@ public sealed class TopicDeletion(AdminClient admin)
                 .. readers
                     .Where(group => !queues.Exists(one => one.Queue.Group == group.First.Group))
                     .Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
+                .. readers.Where(group => group.First is { IsActive: true, IsQueue: false }).Select(group => new PlanWarning.PositionsCached(group.First.Group)),
                 .. omittedCount > 0 ? new PlanWarning[] { new PlanWarning.GroupsUnchecked(omittedCount) } : [],
                 .. gaps
                     .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)

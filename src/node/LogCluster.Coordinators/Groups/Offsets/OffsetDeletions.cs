@@ -8,6 +8,9 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// <summary>Decides OffsetDelete (KIP-496): deletes offsets of topics that no member subscribes to.</summary>
 internal static class OffsetDeletions
 {
+    /// <summary>Bounds the memory of a group whose pattern matches many short-lived topics.</summary>
+    private const int LostTopicsMax = 100;
+
     public static OffsetDeleteResponse Decide(
         GroupEntry? entry,
         PendingOffsets pending,
@@ -72,6 +75,12 @@ internal static class OffsetDeletions
         GroupDecisionBuilder decision
     )
     {
+        if (entry.Group is { IsEmpty: false } group)
+        {
+            var lost = entry.Offsets.All.Where(one => IsDeleted(one.Topic, one.Offset)).Select(one => one.Topic).Where(group.IsSubscribed);
+            group.LostTopics = [.. lost.Union(group.LostTopics ?? [], StringComparer.Ordinal).Take(LostTopicsMax)];
+        }
+
         var open = pending.Of(entry.Id);
         // A tombstone would also remove what an open transaction has committed for a new topic of the same name.
         var needed = open.Where(offset => !IsDeleted(offset.Key.Topic, offset.Value)).Select(offset => offset.Key).ToHashSet();
@@ -94,6 +103,7 @@ internal static class OffsetDeletions
 
     private static ErrorCode Delete(GroupEntry entry, PendingOffsets pending, string topic, int partition, GroupDecisionBuilder decision)
     {
+        entry.Group!.LostTopics?.Remove(topic);
         if (entry.Offsets.Find(topic, partition) is not null || pending.Has(new OffsetKey(entry.Id, topic, partition)))
             decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
         return ErrorCode.None;

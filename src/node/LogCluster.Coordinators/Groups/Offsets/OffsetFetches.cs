@@ -66,6 +66,10 @@ internal static class OffsetFetches
                 result.Metadata = committed.Metadata;
                 result.CommitTimestamp = committed.CommitTimestampMs;
             }
+            else if (!id.IsZero && Entry?.Group is { IsEmpty: false, LostTopics: { } lost } && lost.Contains(topic))
+            {
+                result.CommittedOffset = 0;
+            }
 
             return result;
         }
