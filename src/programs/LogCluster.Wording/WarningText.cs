@@ -62,7 +62,9 @@ public static class WarningText
                     + "kafkajs and librdkafka before 2.1, would keep their positions and skip records.",
             PlanWarning.GroupOvertaken w =>
                 $"Group {w.Group} has not consumed all deleted records. With auto.offset.reset=latest, it also skips the remaining "
-                    + "records. To prevent that, stop or pause the group, and move it to the new start with logctl offsets reset.",
+                    + "records. To prevent that, move it to the new start with logctl offsets reset before it runs again.",
+            PlanWarning.GroupMoved w =>
+                $"Group {w.Group} has not consumed all deleted records. The trim pauses it briefly, and moves it to the new start.",
             PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
             PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",

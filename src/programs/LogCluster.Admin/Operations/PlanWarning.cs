@@ -65,6 +65,9 @@ public abstract record PlanWarning
     /// <summary>A trim passes a group's committed offset, so its consumers apply <c>auto.offset.reset</c>.</summary>
     public sealed record GroupOvertaken(string Group) : PlanWarning;
 
+    /// <summary>A trim passes a running group's committed offset, and so moves the group to the new log start offset.</summary>
+    public sealed record GroupMoved(string Group) : PlanWarning;
+
     /// <summary>Some groups could not be described, and may also lose offsets.</summary>
     public sealed record GroupsUnchecked(int Count) : PlanWarning;
 

@@ -39,16 +39,33 @@ public sealed class TopicTrim(AdminClient admin)
         return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
             GroupWarnings = await CheckGroupsAsync(
-                targets.Where(one => one.Value > starts[one.Key].Offset && one.Value < ends[one.Key].Offset).ToDictionary()
+                targets.Where(one => one.Value > starts[one.Key].Offset && (one.Value < ends[one.Key].Offset || !ends[one.Key].IsStalledEnd)).ToDictionary()
             ),
             Stalled = [.. targets.Keys.Where(id => ends[id].IsStalledEnd && targets[id] == ends[id].Offset)],
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
         };
     }
 
-    /// <summary>Trims as many partitions as it can.</summary>
-    public async Task<TrimResult> ApplyAsync(TrimPlan plan) =>
-        new(plan.Moves.Count, await admin.Topics.TrimAsync(new(plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value))));
+    /// <summary>Trims as many partitions as it can, and moves the running groups that it overtakes to the new log start offsets.</summary>
+    public async Task<TrimResult> ApplyAsync(TrimPlan plan)
+    {
+        var starts = plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value);
+        var groups = plan.GroupWarnings.OfType<PlanWarning.GroupMoved>().Select(one => new OvertakenGroup(admin, one.Group)).ToList();
+        TrimResult result;
+        try
+        {
+            await Task.WhenAll(groups.Select(group => group.PauseAsync()));
+            result = new(starts.Count, await admin.Topics.TrimAsync(new(starts)));
+            var trimmed = starts.ExceptBy(result.Failed.Keys, start => start.Key).ToDictionary();
+            await Task.WhenAll(groups.Select(group => group.MoveAsync(trimmed)));
+        }
+        finally
+        {
+            await Task.WhenAll(groups.Select(group => group.ResumeAsync()));
+        }
+
+        return result with { GroupProblems = [.. groups.SelectMany(group => group.Problems)] };
+    }
 
     /// <summary>Finds the visible consumer groups whose committed offsets are below the new log start offsets.</summary>
     private async Task<List<PlanWarning>> CheckGroupsAsync(Dictionary<TopicPartition, long> starts)
@@ -62,7 +79,7 @@ public sealed class TopicTrim(AdminClient admin)
             return groups
                 .Zip(await admin.Commits.OfAsync(groups))
                 .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
-                .Select(group => new PlanWarning.GroupOvertaken(group.First.Group));
+                .Select(PlanWarning (group) => group.First.IsActive ? new PlanWarning.GroupMoved(group.First.Group) : new PlanWarning.GroupOvertaken(group.First.Group));
         });
         return
         [
@@ -104,11 +121,13 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
 /// <summary>The result of a trim: the number of partitions attempted, and the error for each failed partition.</summary>
 public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPartition, string> Failed)
 {
+    internal IReadOnlyList<string> GroupProblems { get; init; } = [];
+
     public void RequireComplete()
     {
-        if (Failed.Count > 0)
-            throw new AdminException(
-                $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}."
-            );
+        if (Failed.Count + GroupProblems.Count == 0)
+            return;
+        var outcome = Failed.Count == 0 ? "The records are deleted." : $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}.";
+        throw new AdminException(string.Join(' ', GroupProblems.Prepend(outcome)));
     }
 }
