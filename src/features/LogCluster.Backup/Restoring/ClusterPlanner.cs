@@ -17,6 +17,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     private const string HostsKey = RestoreContents.HostsKey;
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
     private const string HostNotesKey = "amqp.virtual.host.notes";
+    private const int ListedGrantsMax = 5_000;
 
     private Selection Selection => plan.Selection;
 
@@ -128,6 +129,25 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             $"The virtual host lacks {missing.Count} of its saved permissions and limits. "
                 + (plan.Request.WithUsers == 1 ? "The restore adds them." : "To add them, restore the queue with --with-users.")
         );
+        ListAddedAccess();
+    }
+
+    /// <summary>Names each user, permission and quota that the restore adds, because an operator may have removed it on purpose.</summary>
+    private void ListAddedAccess()
+    {
+        var added = RestoredRecords.MissingIn(image, plan.Access).SelectMany(Describe).Distinct(StringComparer.Ordinal).ToList();
+        plan.Report.Notes.AddRange(added.Take(ListedGrantsMax).Select(change => $"Access change: {change}"));
+        if (added.Count > ListedGrantsMax)
+            plan.Report.Notes.Add($"Warning: {added.Count - ListedGrantsMax} more access changes are not listed.");
+
+        static IEnumerable<string> Describe(IMetadataRecord record) =>
+            record switch
+            {
+                UserScramCredentialRecord user => [$"create the user {user.Name} with the saved password"],
+                AccessControlEntryRecord acl => [$"add the ACL {AclImage.AclOf(acl)}"],
+                ClientQuotaRecord quota => [$"set the quota {quota.Key} of {QuotaImage.EntityOf(quota)}"],
+                _ => CatalogEntry.In(record).Select(entry => $"{entry}"),
+            };
     }
 
     private void PlanAccess()
@@ -159,6 +179,8 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
                     + "are added where the cluster lacks them."
                     + (entryCount > 0 ? " So are RabbitMQ tags, permissions, limits and global parameters." : "")
             );
+        if (!IsEmpty || plan.Request.WithUsers == 1)
+            ListAddedAccess();
     }
 
     /// <summary>Returns the saved permissions and quotas within the restore's scope.</summary>

@@ -28,7 +28,7 @@ internal sealed class RestoreComparison(
     /// <summary>The saved topics that exist in the cluster, each paired with its current metadata.</summary>
     private readonly List<(SavedTopic Saved, TopicImage Found)> _topics = [];
 
-    public required HashSet<(string Group, string Topic, int Partition)> Offsets { get; init; }
+    public required Dictionary<(string Group, string Topic, int Partition), long> Offsets { get; init; }
 
     public required ILookup<(string Group, Uuid TopicId, int Partition), SavedShare> Shares { get; init; }
 
@@ -38,19 +38,41 @@ internal sealed class RestoreComparison(
     public static async Task RunAsync(BackupContext node, StepSender steps, RestorePlan plan)
     {
         var image = await node.FetchImageAsync();
-        var offsets = await steps.ReadGroupOffsetsAsync(image);
+        var offsets = await ReadOffsetsAsync(steps, image);
         var shards = plan.Point.Shares is [] ? [] : await steps.SendToShardsAsync(SystemTopic.ShareState, image, RpcCalls.ReadShareStates);
         await new RestoreComparison(node, steps, plan, image, await Definitions.FindTopologyAsync(node))
         {
-            Offsets =
-            [
-                .. offsets
-                    .Where(one => one.TopicId.IsZero || image.FindTopic(one.TopicId) is not null)
-                    .Select(one => (one.Group, one.Topic, one.Partition)),
-            ],
+            Offsets = offsets,
             Shares = shards.SelectMany(shard => shard.Shares).ToLookup(one => (one.Group, one.TopicId, one.Partition)),
         }.CompareAsync();
     }
+
+    /// <summary>
+    /// Finds the hidden topics in which a committed offset differs from the planned one, or exceeds the saved one. Only this comparison can
+    /// be exact, because groups commit as soon as a topic is visible.
+    /// </summary>
+    public static async Task<List<(PlannedTopic Topic, string Problem)>> FindWrongOffsetsAsync(StepSender steps, RestorePlan plan, MetadataImage image)
+    {
+        var offsets = await ReadOffsetsAsync(steps, image);
+        return
+        [
+            .. from topic in plan.Topics
+            where topic.IsPending && image.IsRestoring(topic.Name)
+            let wrong = topic.Positions.Find(one => OffsetOf(one, topic) != one.Offset)
+                ?? plan.Contents.PositionsOf(topic.Saved).FirstOrDefault(one => OffsetOf(one, topic) > one.Offset)
+            where wrong is not null
+            select (topic, $"group {wrong.Group} has offset {OffsetOf(wrong, topic)} instead of {wrong.Offset} in partition {wrong.Partition}"),
+        ];
+
+        // The final comparison reports missing offsets.
+        long OffsetOf(SavedPosition one, PlannedTopic topic) => offsets.GetValueOrDefault((one.Group, topic.Name, one.Partition), one.Offset);
+    }
+
+    private static async Task<Dictionary<(string Group, string Topic, int Partition), long>> ReadOffsetsAsync(StepSender steps, MetadataImage image) =>
+        (await steps.ReadGroupOffsetsAsync(image))
+            .Where(one => one.TopicId.IsZero || image.FindTopic(one.TopicId) is not null)
+            .DistinctBy(one => (one.Group, one.Topic, one.Partition))
+            .ToDictionary(one => (one.Group, one.Topic, one.Partition), one => one.Offset);
 
     private async Task CompareAsync()
     {
@@ -107,7 +129,7 @@ internal sealed class RestoreComparison(
         Report(
             isFresh,
             from position in Contents.PositionsOf(saved)
-            where !Offsets.Contains((position.Group, name, position.Partition))
+            where !Offsets.ContainsKey((position.Group, name, position.Partition))
             select $"The group {position.Group} lacks its committed offsets for {name}."
         );
         Report(
@@ -200,13 +222,22 @@ internal sealed class RestoreComparison(
     private async Task CompareRecordsAsync(SavedTopic saved, TopicImage topic)
     {
         var name = topic.Name;
-        if (RestoreOrigin.Of(name, image) is { HasGaps: true } origin && origin.TopicId == saved.Id)
+        var positions = Contents.PositionsOf(saved).ToLookup(position => position.Partition);
+        // A newer restore point contains the same gaps. They count until the operator resumes the topic.
+        var origin = RestoreOrigin.Of(name, image) is { } known && (known.TopicId == saved.Id || image.RestoreSourceOf(name) is not null) ? known : null;
+        if (origin is { HasGaps: true })
             plan.AddDifferences($"The topic {name} has offset gaps, because --skip-damaged has omitted records.");
-        if (RestoreOrigin.Of(name, image) is { HasDelayGaps: true } queue && queue.TopicId == saved.Id)
+        if (origin is { HasDelayGaps: true })
             plan.AddDifferences($"The queue with the topic {name} may lack delayed messages, because its restore has omitted some.");
         foreach (var found in await steps.ReadOffsetRangesAsync(topic, saved.Partitions.Select(partition => partition.Index)))
         {
             var wanted = saved.Partitions[found.Index];
+            Report(
+                IsFresh(saved, name),
+                from position in positions[found.Index]
+                where Offsets.GetValueOrDefault((position.Group, name, found.Index)) > found.EndOffset
+                select $"The group {position.Group} has committed an offset beyond the end of {name}-{found.Index}, and may skip records."
+            );
             if (Math.Min(found.StartOffset, wanted.EndOffset) > wanted.StartOffset)
                 plan.AddNotes($"The existing topic {name} no longer has its oldest saved records. To recover them, restore it with --as.");
             if (found.EndOffset < wanted.EndOffset)

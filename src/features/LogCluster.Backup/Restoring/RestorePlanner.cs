@@ -124,7 +124,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         }
 
         var targets = Selection.Queues.ConvertAll(PlanQueue);
-        if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken)
+        if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken && !IsRerun(taken))
             throw new InvalidDataException(
                 $"the {taken.Kind} {taken.Name} exists, and a restore never overwrites data; choose another name with --as"
                     + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
@@ -135,6 +135,11 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         if (!Selection.IsWide && new TopologyComparison(plan, image, topology).FindSharedChanges() is [_, ..] changes)
             plan.Report.Notes.Add($"The restore also adds {string.Join(", ", changes)}.");
     }
+
+    /// <summary>Returns whether the same request has created an existing item: a renamed copy, or a queue on a surviving topic.</summary>
+    private bool IsRerun(BackupResponse.RestoreItem item) =>
+        item.Problem.Length == 0
+        && (Selection is { Scope: RestoreScope.Queue, Queues: [{ OwnsTopic: false } queue] } ? image.RestoreSourceOf(queue.Topic) == plan.Archive.Id : plan.Contents.IsRenamed && Request.AtMs < 0);
 
     private void ReportConflict(BackupResponse.RestoreItem item)
     {

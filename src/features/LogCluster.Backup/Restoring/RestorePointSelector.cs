@@ -28,7 +28,10 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     {
         var archive = await FindArchiveAsync();
         var selection = await ChooseAsync(archive);
-        RequireUnambiguous(selection);
+        if (await FindFinishedAsync(archive, selection) is { } finished)
+            selection = finished;
+        else
+            RequireUnambiguous(selection);
         return selection.Stored.FormatFault is { } fault
             ? throw new InvalidDataException($"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster")
             : (archive, selection);
@@ -205,6 +208,32 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
 
         return null;
     }
+
+    /// <summary>
+    /// Finds the restore point of a finished restore that the request repeats; null if there is none. Newer restore points contain the
+    /// restored topic itself, so a comparison with them would hide what the restore has omitted.
+    /// </summary>
+    private async Task<Selection?> FindFinishedAsync(BackupArchive archive, Selection newest)
+    {
+        if (
+            request is not { AtMs: < 0, NewName: "" }
+            || newest is not { IsWide: false, Topics: [var topic, ..] }
+            || node.Image.FindTopic(topic.Id) is null
+            || (newest.Scope == RestoreScope.Queue && await LacksQueueAsync(newest))
+            || RestoreOrigin.Of(topic.Name, node.Image) is not { } origin
+            || origin.BackupId != archive.Id
+            || !_names.Exists(name => name.TimeMs == origin.TimeMs)
+        )
+            return null;
+        var used = await ReadAsync(archive, origin.TimeMs);
+        if (!used.Topics.Exists(saved => saved.Id == origin.TopicId))
+            return null;
+        notes.Add($"The {Wanted} was already restored, and is compared with that restore point. To restore a later state, use --as.");
+        return used;
+    }
+
+    private async Task<bool> LacksQueueAsync(Selection chosen) =>
+        await Definitions.FindTopologyAsync(node) is not { } topology || chosen.Queues.Exists(queue => topology.FindQueue(queue.Id) is null);
 
     private long? FindEarlierTime(Selection chosen)
     {

@@ -62,6 +62,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
         await _topology.ConnectAsync();
         await ForEachAsync(Queues.Where(queue => queue.Target.Copy is not null), queue => queue.Item, _topology.DeclareCopyAsync);
+        await retries.RunAsync(CheckOffsetsAsync);
         FailQueuesWithoutTopics();
         await retries.RunAsync(PublishTopicsAsync);
         await retries.RunAsync(() => RestoreComparison.RunAsync(node, steps, plan));
@@ -218,6 +219,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         return Topics.ForEachAsync(TopicsAtOnce, topic =>
             TryAsync(topic.Item, new RecordRestore(node, steps, plan, topic, retries, pacer).RunAsync)
         );
+    }
+
+    private async Task CheckOffsetsAsync()
+    {
+        foreach (var (topic, problem) in await RestoreComparison.FindWrongOffsetsAsync(steps, plan, node.Image))
+            Fail(topic.Item, problem);
     }
 
     private async Task PublishTopicsAsync()

@@ -44,6 +44,9 @@ public sealed record BackupFailpoints
     /// <summary>The part that a restore omits without reporting it; null for none.</summary>
     public RestorePart? Omitted { get; init; }
 
+    /// <summary>An error that a restore adds to each committed offset.</summary>
+    public long OffsetError { get; init; }
+
     /// <summary>The length of a day for thinning restore points, so that a test need not simulate weeks.</summary>
     public long DayMs { get; init; } = TimeSpan.MillisecondsPerDay;
 

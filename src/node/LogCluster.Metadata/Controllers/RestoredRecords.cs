@@ -12,9 +12,9 @@ namespace LogCluster.Metadata.Controllers;
 /// credential without its password, or a setting with its original owner. A restore only adds missing records, so it is repeatable and
 /// preserves newer values. Pure.
 /// </summary>
-internal static class RestoredRecords
+public static class RestoredRecords
 {
-    public static MetadataDecision<RpcResult<EmptyMessage>> Decide(ControllerState state, RestoreMetadataRequest request) =>
+    internal static MetadataDecision<RpcResult<EmptyMessage>> Decide(ControllerState state, RestoreMetadataRequest request) =>
         state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale ? new(new Fault(stale, null), [])
         : state.Image.FindObstacle(ReleaseLevel.V011) is { } obstacle ? new(new Fault(ErrorCode.InvalidRequest, obstacle), [])
         : new(new EmptyMessage(), Select(state, request.Records.ConvertAll(MetadataRecordCodec.Read)));
@@ -32,7 +32,8 @@ internal static class RestoredRecords
             yield return MetadataImageRecords.Partition(topic.Id, wanted.PartitionId, current with { LeaderEpoch = epoch, PartitionEpoch = current.PartitionEpoch + 1 });
     }
 
-    private static List<IMetadataRecord> MissingIn(MetadataImage image, List<IMetadataRecord> records)
+    /// <summary>Returns the settings, credentials, permissions and quotas that a restore would add to this image.</summary>
+    public static List<IMetadataRecord> MissingIn(MetadataImage image, List<IMetadataRecord> records)
     {
         var acls = image.Acls.ById.Values.ToHashSet();
         return records.FindAll(IsMissing);
