@@ -211,6 +211,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     private QueueRecord PlanQueue(QueueRecord saved)
     {
         var target = VersionPrefix.Decode<QueueRecord>(VersionPrefix.Encode(saved))!;
+        target.CopiedExchanges = [];
         if (plan.Contents.IsRenamed)
         {
             target.Name = Request.NewName;
@@ -297,11 +298,21 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             }
 
             target.RestoreSerial = serial;
+            if (delayQueue.Copy is null && copy.Copy is { Exchange: { Length: > 0 } exchange })
+                PlanHandover(exchange, saved, target);
             if (PlanQueue(delayQueue, copy) == RestoreState.Pending)
                 queue?.Copies.Add(plan.Queues[^1]);
         }
 
         bool IsPlanned(QueueRecord delayQueue) => plan.Items.GetValueOrDefault(delayQueue.Id)?.State == RestoreState.Pending;
+    }
+
+    private void PlanHandover(string exchange, QueueRecord saved, QueueRecord target)
+    {
+        if (plan.Contents.IsRenamed)
+            plan.Report.Notes.Add($"The exchange {exchange} also delivers to {saved.Name}, so both queues may get a delayed message.");
+        else
+            target.CopiedExchanges.Add(exchange);
     }
 
     private QueueRecord CopyOf(QueueRecord delayQueue, QueueRecord.DelayCopy filter)
@@ -320,9 +331,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     /// <summary>Returns why a copy of a delayed exchange cannot select the messages of a queue; null if it can.</summary>
     private string? FindRoutingObstacle(QueueRecord saved, QueueRecord.DelayCopy filter) =>
         filter.Exchange.Length == 0 ? null
-        : plan.OlderBroker is { } older
+        : image.FindObstacle(ReleaseLevel.V012) is { } obstacle
             ? throw new InvalidDataException(
-                $"broker {older} cannot restore the messages of the delayed exchange {filter.Exchange}; upgrade it first"
+                $"a rollback would discard the restored messages of the delayed exchange {filter.Exchange}, because {obstacle}"
             )
         : plan.Contents.IsRenamed && !new TopologyComparison(plan, image, topology).HasRoutesTo(saved)
             ? $"the bindings of {saved.Name} select them from {filter.Exchange}, and are missing. Restore the queue without --as"

@@ -62,6 +62,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
         await _topology.ConnectAsync();
         await ForEachAsync(Queues.Where(queue => queue.Target.Copy is not null), queue => queue.Item, _topology.DeclareCopyAsync);
+        await _topology.AwaitHandoverAsync();
         await retries.RunAsync(CheckOffsetsAsync);
         FailQueuesWithoutTopics();
         await retries.RunAsync(PublishTopicsAsync);

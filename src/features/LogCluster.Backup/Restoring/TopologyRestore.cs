@@ -8,7 +8,7 @@ namespace LogCluster.Backup.Restoring;
 /// </summary>
 internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retries retries)
 {
-    /// <summary>The tolerated clock skew between brokers. Delayed messages that are due within it may arrive twice.</summary>
+    /// <summary>The tolerated clock skew between brokers.</summary>
     private const int ClockSkewMsMax = 5_000;
 
     private RestoreContents Contents => plan.Contents;
@@ -24,8 +24,8 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     }
 
     /// <summary>
-    /// Declares a copy of a delay queue, after <see cref="ConnectAsync"/>. A surviving delayed exchange routes to the restored queue from
-    /// then on, so its copy delivers only the messages that were due earlier.
+    /// Declares a copy of a delay queue, after <see cref="ConnectAsync"/>. A surviving delayed exchange takes over at a due time shortly
+    /// afterwards: the copy delivers the earlier messages, and the exchange the later ones.
     /// </summary>
     public async Task DeclareCopyAsync(PlannedQueue queue)
     {
@@ -33,13 +33,23 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
         if (
             queue.Target.Copy is { Exchange.Length: > 0 } filter
             && saved.Copy is null
-            && !Contents.IsRenamed
+            && !IsBesideOriginal(topology)
             && RestoreOrigin.FindQueue(saved, saved.Name, topology, node.Image) is { } original
             && (original.Id == saved.Id || RestoreOrigin.Of(saved.DelayTopic, node.Image)?.TimeMs >= plan.Point.TimeMs)
         )
             filter.DueMsMax = node.Runtime.WallClockMs + ClockSkewMsMax;
         await DeclareAsync(queue);
     }
+
+    /// <summary>Waits until the surviving delayed exchanges have taken over on every broker's clock, so they skip no new message.</summary>
+    public Task AwaitHandoverAsync() =>
+        !Contents.IsRenamed && plan.Queues.Exists(queue => queue.Target.Copy?.DueMsMax > 0)
+            ? Task.Delay(TimeSpan.FromMilliseconds(2 * ClockSkewMsMax), node.Time, retries.Stop)
+            : Task.CompletedTask;
+
+    /// <summary>Returns whether the request duplicates a queue that still exists, instead of recovering a deleted queue.</summary>
+    private bool IsBesideOriginal(TopologyCache topology) =>
+        Contents.IsRenamed && plan.Selection.Queues.Exists(saved => topology.FindQueue(saved.Id) is not null);
 
     /// <summary>Restores the missing exchanges, bindings and policies.</summary>
     public async Task ConnectAsync()

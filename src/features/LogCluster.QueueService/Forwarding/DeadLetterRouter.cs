@@ -290,7 +290,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
 
     private bool IsLeftToOriginal(long offset) =>
-        queue.Record.Copy is not null && DeliveryDelays.LeavesToOriginal(queue.Record, _window.Find(offset)?.Facts.TimestampMs ?? 0);
+        queue.Record.Copy is not null && DeliveryDelays.LeavesToOriginal(queue.Record, DueMsOf(offset));
+
+    private void RemoveServedByCopies(long offset, List<AmqpQueue> targets) =>
+        targets.RemoveAll(target => DeliveryDelays.LeavesToCopy(queue.Record, target, DueMsOf(offset), services.Topology, Node.Image));
+
+    private long DueMsOf(long offset) => _window.Find(offset)?.Facts.TimestampMs ?? 0;
 
     private void TakeLetters()
     {
@@ -373,6 +378,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
                 : _letters[offset].FixedTargets is { } chosen ? (chosen, null, 0L)
                 : route.Find(message.Value);
             pauseMs = throttleMs;
+            if (queue.IsDelayQueue)
+                RemoveServedByCopies(offset, targets);
             _unrouted.Dequeue();
             _cycles?.Remove(offset);
             if (denial is null && targets.Count > 1 && services.Topology.HasOperatorLimit(queue.VirtualHost))

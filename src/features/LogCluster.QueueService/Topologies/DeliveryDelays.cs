@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Rules;
@@ -26,6 +27,18 @@ internal static class DeliveryDelays
     /// </summary>
     public static bool LeavesToOriginal(QueueRecord delayQueue, long dueMs) =>
         delayQueue.Copy is { DueMsMax: > 0 } copy && dueMs > copy.DueMsMax;
+
+    /// <summary>
+    /// Returns whether a delayed exchange skips a restored queue, because the queue's copy delivers the messages with this due time. A
+    /// hidden queue without a copy is about to get one, which covers everything that is due until then.
+    /// </summary>
+    public static bool LeavesToCopy(QueueRecord delayQueue, AmqpQueue target, long dueMs, TopologyCache topology, MetadataImage image)
+    {
+        if (!target.Record.CopiedExchanges.Contains(delayQueue.DelayedExchange))
+            return false;
+        var copies = SourcesOf(target, topology).Select(source => source.Record.Copy).Where(copy => copy?.Exchange == delayQueue.DelayedExchange);
+        return copies.Max(copy => copy?.DueMsMax) is { } dueMsMax ? dueMs <= dueMsMax : image.IsRestoring(target.Record.Topic);
+    }
 
     /// <summary>Returns the milliseconds from this wall-clock time to a message's delivery time; 0 if it has none or is due.</summary>
     public static long DelayMsOf(MessageProperties properties, long wallClockMs) =>
