@@ -30,9 +30,9 @@ internal sealed class LogContinuity(BackupContext node, StepSender steps, Restor
     {
         if (plan.Archive.Id != node.BackupId || !Topics.Any())
             return;
-        var logs = new List<DeletedLogList.DeletedLog>();
-        foreach (var broker in plan.OlderBroker is null ? node.LiveBrokers : [])
-            logs.AddRange((await steps.SendAsync(broker, RpcCalls.DescribeDeletedLogs, new())).Logs);
+        var logs = await steps.ReadDeletedLogsAsync();
+        var newest = await plan.Archive.ReadFirstAsync(RestorePointName.AtOrBefore(await plan.Archive.ListPointsAsync(), -1), []);
+        logs.AddRange(newest?.Point.DeletedLogs ?? []);
         var byName = logs.ToLookup(log => log.Topic, StringComparer.Ordinal);
         foreach (var topic in Topics)
             PlanGap(topic, [.. byName[topic.Name].Where(log => log.TopicId == topic.Saved.Id || log.DeletedAtMs >= plan.Point.TimeMs)]);
@@ -42,9 +42,14 @@ internal sealed class LogContinuity(BackupContext node, StepSender steps, Restor
     public IEnumerable<IMetadataRecord> EpochRecords() =>
         from topic in Topics
         from saved in topic.Saved.Partitions
-        select new PartitionRecord { TopicId = topic.Id, PartitionId = saved.Index, LeaderEpoch = saved.LeaderEpoch + EpochLeap };
+        select new PartitionRecord
+        {
+            TopicId = topic.Id,
+            PartitionId = saved.Index,
+            LeaderEpoch = saved.LeaderEpoch + EpochLeap,
+        };
 
-    private void PlanGap(PlannedTopic topic, List<DeletedLogList.DeletedLog> logs)
+    private void PlanGap(PlannedTopic topic, List<RestorePoint.DeletedLog> logs)
     {
         var (ends, partitions) = (topic.DeletedEndOffsets, topic.Saved.Partitions);
         foreach (var replicas in logs.GroupBy(log => log.Partition))

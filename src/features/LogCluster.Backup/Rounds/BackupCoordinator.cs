@@ -128,6 +128,8 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             await new PackScheduler(node, steps, epoch, round, _pacer).RunAsync(point, image);
             // A topic that was deleted during its copy would leave the restore point incomplete for nothing.
             point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
+            if (newest.Topics.Exists(topic => node.Image.FindTopic(topic.Id) is null))
+                point.DeletedLogs = await steps.ReadDeletedLogsAsync();
             if (!epoch.IsCurrent())
                 throw new IOException("another broker has taken over");
             await epoch.WriteAsync(round, point, monotonicMs, isRequested: requestedCount > _servedCount);

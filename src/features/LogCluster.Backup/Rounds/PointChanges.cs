@@ -1,4 +1,5 @@
 using LogCluster.Backup.Runtime;
+using LogCluster.Node.Partitions;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Rounds;
@@ -28,6 +29,14 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
         if (exchanges.Select(one => one.Name).ToList() is [_, ..] names)
             next.Losses.Add(new() { Text = $"Deleted exchanges: {Excerpt.OfNames(names)}", TimeMs = previous.TimeMs });
         next.Deleted = [.. previous.Deleted.Concat(FindDeleted(steadyMs)).Where(item => item.TimeMs >= oldestMs)];
+        var restorable = next.Deleted.Select(item => item.TopicId).ToHashSet();
+        next.DeletedLogs =
+        [
+            .. previous
+                .DeletedLogs.UnionBy(next.DeletedLogs, log => (log.TopicId, log.Partition))
+                .Where(log => restorable.Contains(log.TopicId))
+                .TakeLast(DeletedLogs.CountMax),
+        ];
         next.Losses.RemoveAll(loss => loss.TimeMs < (loss.BackupId.Length == 0 ? oldestMs : steadyMs - keepMs));
         List<long> pinned =
         [

@@ -48,7 +48,7 @@ public sealed class PartitionReads
         {
             var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted, user);
             // kafkajs does not advance past a response that contains only an empty batch, such as the gap that a restore leaves.
-            if (user is not null && read.Slice is { Length: RecordBatchHeader.Size } empty && read.NextOffset < end)
+            if (user is not null && read.Slice is { Length: RecordBatchLayout.HeaderSizeBytes } empty && read.NextOffset < end)
             {
                 empty.Dispose();
                 read = Log.ReadForConsumer(read.NextOffset, bytesMax, end, minOneBatch, readCommitted, user);

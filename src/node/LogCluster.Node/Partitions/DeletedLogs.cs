@@ -6,14 +6,15 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Remembers where the logs of recently deleted topics ended, so that a restore does not reuse their offsets. Not persisted. Thread-safe.
+/// Remembers where the logs of recently deleted topics ended, so that a restore does not reuse their offsets. The next restore
+/// point persists them. Thread-safe.
 /// </summary>
 public sealed class DeletedLogs
 {
     /// <summary>Limits the list to about one megabyte.</summary>
-    private const int CountMax = 10_000;
+    public const int CountMax = 10_000;
 
-    private readonly ConcurrentQueue<DeletedLogList.DeletedLog> _logs = new();
+    private readonly ConcurrentQueue<RestorePoint.DeletedLog> _logs = new();
 
     public DeletedLogList Describe() => new() { Logs = [.. _logs] };
 
@@ -22,7 +23,16 @@ public sealed class DeletedLogs
     {
         if (partition.Settings.IsRestoring || !partition.Leadership.InSyncReplicas.Contains(self))
             return;
-        _logs.Enqueue(new() { Topic = partition.TopicPartition.Topic, TopicId = partition.TopicId, Partition = partition.TopicPartition.Partition, EndOffset = partition.Log.LogEndOffset, DeletedAtMs = wallClockMs });
+        _logs.Enqueue(
+            new()
+            {
+                Topic = partition.TopicPartition.Topic,
+                TopicId = partition.TopicId,
+                Partition = partition.TopicPartition.Partition,
+                EndOffset = partition.Log.LogEndOffset,
+                DeletedAtMs = wallClockMs,
+            }
+        );
         if (_logs.Count > CountMax)
             _logs.TryDequeue(out _);
     }
