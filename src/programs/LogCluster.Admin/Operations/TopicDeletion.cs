@@ -2,6 +2,7 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Backups;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 
@@ -39,7 +40,7 @@ public sealed class TopicDeletion(AdminClient admin)
                 .. readers
                     .Where(group => !queues.Exists(one => one.Queue.Group == group.First.Group))
                     .Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
-                .. readers.Where(group => group.First is { IsActive: true, IsQueue: false }).Select(group => new PlanWarning.PositionsCached(group.First.Group)),
+                .. RunningReadersOf(topics, groups),
                 .. omittedCount > 0 ? new PlanWarning[] { new PlanWarning.GroupsUnchecked(omittedCount) } : [],
                 .. gaps
                     .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)
@@ -54,6 +55,23 @@ public sealed class TopicDeletion(AdminClient admin)
     {
         var queues = (await new ManagementClient(admin.Cluster).StorageAsync()).ToLookup(queue => queue.Topic, StringComparer.Ordinal);
         return [.. topics.SelectMany(topic => queues[topic.Name]).Select(queue => new PlanWarning.TopicOfQueue(queue, IsDeleted: true))];
+    }
+
+    /// <summary>Finds the running groups that consume these topics. An unavailable coordinator must not prevent a deletion.</summary>
+    public async Task<List<PlanWarning>> FindRunningReadersAsync(IReadOnlyList<TopicInfo> topics)
+    {
+        var ((groups, _), _) = await admin.Cluster.WithGapsAsync(admin.Groups.DescribeVisibleAsync);
+        return [.. RunningReadersOf(topics, groups)];
+    }
+
+    private static IEnumerable<PlanWarning> RunningReadersOf(IReadOnlyList<TopicInfo> topics, List<GroupDescription> groups)
+    {
+        var names = topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
+        return groups
+            .Where(group =>
+                !group.IsQueue && group.Members.SelectMany(member => member.Partitions ?? []).Any(id => names.Contains(id.Topic))
+            )
+            .Select(group => new PlanWarning.PositionsCached(group.Group));
     }
 
     /// <summary>Deletes as many topics as it can, and returns the outcome for each.</summary>

@@ -124,7 +124,8 @@ internal static class ExecuteOption
                 !context.Get(execute)
                 || warning
                     is PlanWarning.GroupCreated
-                        or PlanWarning.GroupOvertaken or PlanWarning.GroupMoved or PlanWarning.PositionsCached
+                        or PlanWarning.GroupOvertaken
+                        or PlanWarning.GroupMoved
                         or PlanWarning.ChangeUndone
                         or PlanWarning.FinishedRecordsForgotten
                         or PlanWarning.OriginsFromHeaders

@@ -41,8 +41,10 @@ internal static class TopicsDeleteCommand
             if (context.Get(execute))
             {
                 var queues = await deletion.FindQueuesAsync(topics);
+                var readers = await deletion.FindRunningReadersAsync(topics);
                 var outcomes = await deletion.ApplyAsync(new(topics));
                 context.Warn(queues.Where(one => outcomes.Exists(topic => topic.Name == one.Queue.Topic && topic.Failure is null)));
+                context.Warn(readers);
                 using var deleted = context.Rows("topic", "action");
                 return TopicsCommand.Show(outcomes, topic => deleted.Write(topic.Name, "deleted"));
             }
