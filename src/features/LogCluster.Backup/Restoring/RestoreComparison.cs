@@ -51,7 +51,11 @@ internal sealed class RestoreComparison(
     /// Finds the hidden topics in which a committed offset differs from the planned one, or exceeds the saved one. Only this comparison can
     /// be exact, because groups commit as soon as a topic is visible.
     /// </summary>
-    public static async Task<List<(PlannedTopic Topic, string Problem)>> FindWrongOffsetsAsync(StepSender steps, RestorePlan plan, MetadataImage image)
+    public static async Task<List<(PlannedTopic Topic, string Problem)>> FindWrongOffsetsAsync(
+        StepSender steps,
+        RestorePlan plan,
+        MetadataImage image
+    )
     {
         var offsets = await ReadOffsetsAsync(steps, image);
         return
@@ -61,14 +65,21 @@ internal sealed class RestoreComparison(
             let wrong = topic.Positions.Find(one => OffsetOf(one, topic) != one.Offset)
                 ?? plan.Contents.PositionsOf(topic.Saved).FirstOrDefault(one => OffsetOf(one, topic) > one.Offset)
             where wrong is not null
-            select (topic, $"group {wrong.Group} has offset {OffsetOf(wrong, topic)} instead of {wrong.Offset} in partition {wrong.Partition}"),
+            select (
+                topic,
+                $"group {wrong.Group} has offset {OffsetOf(wrong, topic)} instead of {wrong.Offset} in partition {wrong.Partition}"
+            ),
         ];
 
         // The final comparison reports missing offsets.
-        long OffsetOf(SavedPosition one, PlannedTopic topic) => offsets.GetValueOrDefault((one.Group, topic.Name, one.Partition), one.Offset);
+        long OffsetOf(SavedPosition one, PlannedTopic topic) =>
+            offsets.GetValueOrDefault((one.Group, topic.Name, one.Partition), one.Offset);
     }
 
-    private static async Task<Dictionary<(string Group, string Topic, int Partition), long>> ReadOffsetsAsync(StepSender steps, MetadataImage image) =>
+    private static async Task<Dictionary<(string Group, string Topic, int Partition), long>> ReadOffsetsAsync(
+        StepSender steps,
+        MetadataImage image
+    ) =>
         (await steps.ReadGroupOffsetsAsync(image))
             .Where(one => one.TopicId.IsZero || image.FindTopic(one.TopicId) is not null)
             .DistinctBy(one => (one.Group, one.Topic, one.Partition))
@@ -224,7 +235,10 @@ internal sealed class RestoreComparison(
         var name = topic.Name;
         var positions = Contents.PositionsOf(saved).ToLookup(position => position.Partition);
         // A newer restore point contains the same gaps. They count until the operator resumes the topic.
-        var origin = RestoreOrigin.Of(name, image) is { } known && (known.TopicId == saved.Id || image.RestoreSourceOf(name) is not null) ? known : null;
+        var origin =
+            RestoreOrigin.Of(name, image) is { } known && (known.TopicId == saved.Id || image.RestoreSourceOf(name) is not null)
+                ? known
+                : null;
         if (origin is { HasGaps: true })
             plan.AddDifferences($"The topic {name} has offset gaps, because --skip-damaged has omitted records.");
         if (origin is { HasDelayGaps: true })

@@ -139,7 +139,11 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     /// <summary>Returns whether the same request has created an existing item: a renamed copy, or a queue on a surviving topic.</summary>
     private bool IsRerun(BackupResponse.RestoreItem item) =>
         item.Problem.Length == 0
-        && (Selection is { Scope: RestoreScope.Queue, Queues: [{ OwnsTopic: false } queue] } ? image.RestoreSourceOf(queue.Topic) == plan.Archive.Id : plan.Contents.IsRenamed && Request.AtMs < 0);
+        && (
+            Selection is { Scope: RestoreScope.Queue, Queues: [{ OwnsTopic: false } queue] }
+                ? image.RestoreSourceOf(queue.Topic) == plan.Archive.Id
+                : plan.Contents.IsRenamed && Request.AtMs < 0
+        );
 
     private void ReportConflict(BackupResponse.RestoreItem item)
     {

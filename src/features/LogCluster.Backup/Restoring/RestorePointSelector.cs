@@ -233,7 +233,8 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     }
 
     private async Task<bool> LacksQueueAsync(Selection chosen) =>
-        await Definitions.FindTopologyAsync(node) is not { } topology || chosen.Queues.Exists(queue => topology.FindQueue(queue.Id) is null);
+        await Definitions.FindTopologyAsync(node) is not { } topology
+        || chosen.Queues.Exists(queue => topology.FindQueue(queue.Id) is null);
 
     private long? FindEarlierTime(Selection chosen)
     {

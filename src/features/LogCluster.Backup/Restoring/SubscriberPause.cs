@@ -20,7 +20,10 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
         running.ForEach(group => group.HasCommits |= saved.Contains(group.Name));
         Report(running);
         foreach (var topic in Topics)
-            PlanFirstOffsets(topic, running.Where(group => group.HasCommits && group.Topics.Contains(topic.Name)).Select(group => group.Name));
+            PlanFirstOffsets(
+                topic,
+                running.Where(group => group.HasCommits && group.Topics.Contains(topic.Name)).Select(group => group.Name)
+            );
         if (plan.OlderBroker is { } older && Topics.Any(topic => topic.Name == topic.Saved.Name && topic.Positions.Count > 0))
             plan.AddDifferences(
                 $"Running groups cannot be paused until broker {older} is upgraded, so they may skip records. "
@@ -68,7 +71,15 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
         {
             var missing = topic.Saved.Partitions.ExceptBy(committed[group], saved => saved.Index).ToList();
             foreach (var saved in missing)
-                topic.Positions.Add(new() { Group = group, Topic = topic.Name, Partition = saved.Index, Offset = saved.StartOffset });
+                topic.Positions.Add(
+                    new()
+                    {
+                        Group = group,
+                        Topic = topic.Name,
+                        Partition = saved.Index,
+                        Offset = saved.StartOffset,
+                    }
+                );
             if (missing.Exists(saved => saved.StartOffset < saved.EndOffset))
                 plan.Report.Notes.Add($"Group {group} starts at the first record where it has no committed offset in {topic.Name}.");
         }

@@ -109,7 +109,13 @@ internal sealed class CoordinatorSteps(BackupContext node)
     {
         var hidden = positions
             .Where(one => node.Image.IsRestoring(one.Topic) && node.Image.FindTopic(one.TopicId) is not null)
-            .Select(one => new GroupPosition(one.Group, new(one.Topic, one.Partition), one.TopicId, one.Offset + node.Failpoints.OffsetError, one.Metadata));
+            .Select(one => new GroupPosition(
+                one.Group,
+                new(one.Topic, one.Partition),
+                one.TopicId,
+                one.Offset + node.Failpoints.OffsetError,
+                one.Metadata
+            ));
         BackupContext.Check(await node.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
     }
 

@@ -198,17 +198,25 @@ public sealed class OffsetForLeaderEpochHandler(PartitionFinder finder)
         var response = new OffsetForLeaderEpochResponse();
         foreach (var topic in request.Topics)
             response.Topics.Add(
-                new() { Topic = topic.Topic, Partitions = [.. topic.Partitions.Select(partition => Find(topic.Topic, partition, request.ReplicaId >= 0))] }
+                new()
+                {
+                    Topic = topic.Topic,
+                    Partitions = [.. topic.Partitions.Select(partition => Find(topic.Topic, partition, request.ReplicaId >= 0))],
+                }
             );
         return new(response);
     }
 
-    private OffsetForLeaderEpochResponse.EpochEndOffset Find(string topic, OffsetForLeaderEpochRequest.OffsetForLeaderPartition wanted, bool isReplica)
+    private OffsetForLeaderEpochResponse.EpochEndOffset Find(
+        string topic,
+        OffsetForLeaderEpochRequest.OffsetForLeaderPartition wanted,
+        bool isReplica
+    )
     {
         var result = new OffsetForLeaderEpochResponse.EpochEndOffset { Partition = wanted.Partition };
         var partition = finder.Find(TopicKey.Named(topic), wanted.Partition);
-        result.ErrorCode = partition is null
-            ? finder.WhyMissing(TopicKey.Named(topic), wanted.Partition)
+        result.ErrorCode =
+            partition is null ? finder.WhyMissing(TopicKey.Named(topic), wanted.Partition)
             // A partly restored log would seem truncated.
             : partition.Settings.IsRestoring && !isReplica ? ErrorCode.NotLeaderOrFollower
             : partition.Reading.CheckLeader(new LeaderEpoch(wanted.CurrentLeaderEpoch));

@@ -81,6 +81,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private long _flushEndMs = long.MinValue;
     private WaitReason? _waitReason;
 
+    /// <summary>The restored copies of this delay queue, cached for one topology version.</summary>
+    private (long Version, List<AmqpQueue> Queues) _copies = (-1, []);
+
     public TurnSteps Steps { get; } = new(services.Node.Time, wake);
 
     public bool IsClosed => Steps.IsClosed || store.IsClosed;
@@ -293,7 +296,18 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         queue.Record.Copy is not null && DeliveryDelays.LeavesToOriginal(queue.Record, DueMsOf(offset));
 
     private void RemoveServedByCopies(long offset, List<AmqpQueue> targets) =>
-        targets.RemoveAll(target => DeliveryDelays.LeavesToCopy(queue.Record, target, DueMsOf(offset), services.Topology, Node.Image));
+        targets.RemoveAll(target =>
+            target.Record.CopiedExchanges.Contains(queue.Record.DelayedExchange)
+            && DeliveryDelays.LeavesToCopy(target, DueMsOf(offset), FindCopies(), Node.Image)
+        );
+
+    private List<AmqpQueue> FindCopies()
+    {
+        var topology = services.Topology;
+        if (_copies.Version != topology.Version)
+            _copies = (topology.Version, topology.Queues.FindAll(other => other.Record.Copy?.Exchange == queue.Record.DelayedExchange));
+        return _copies.Queues;
+    }
 
     private long DueMsOf(long offset) => _window.Find(offset)?.Facts.TimestampMs ?? 0;
 

@@ -32,13 +32,11 @@ internal static class DeliveryDelays
     /// Returns whether a delayed exchange skips a restored queue, because the queue's copy delivers the messages with this due time. A
     /// hidden queue without a copy is about to get one, which covers everything that is due until then.
     /// </summary>
-    public static bool LeavesToCopy(QueueRecord delayQueue, AmqpQueue target, long dueMs, TopologyCache topology, MetadataImage image)
-    {
-        if (!target.Record.CopiedExchanges.Contains(delayQueue.DelayedExchange))
-            return false;
-        var copies = SourcesOf(target, topology).Select(source => source.Record.Copy).Where(copy => copy?.Exchange == delayQueue.DelayedExchange);
-        return copies.Max(copy => copy?.DueMsMax) is { } dueMsMax ? dueMs <= dueMsMax : image.IsRestoring(target.Record.Topic);
-    }
+    /// <param name="copies">The copies of that exchange's delay queue.</param>
+    public static bool LeavesToCopy(AmqpQueue target, long dueMs, List<AmqpQueue> copies, MetadataImage image) =>
+        copies.Where(copy => IsCopyFor(copy.Record, target.Record)).Max(copy => copy.Record.Copy?.DueMsMax) is { } dueMsMax
+            ? dueMs <= dueMsMax
+            : image.IsRestoring(target.Record.Topic);
 
     /// <summary>Returns the milliseconds from this wall-clock time to a message's delivery time; 0 if it has none or is due.</summary>
     public static long DelayMsOf(MessageProperties properties, long wallClockMs) =>

@@ -54,7 +54,8 @@ internal abstract class Group(string id)
     public RestorePause? RestorePause { get; set; }
 
     /// <summary>Returns whether an operator or a restore has paused the group, so that its members should own no partitions.</summary>
-    public bool IsHeldIn(MetadataImage image) => image.IsHeld(Id) || (RestorePause is { IsOfWholeGroup: true } pause && pause.AppliesIn(image));
+    public bool IsHeldIn(MetadataImage image) =>
+        image.IsHeld(Id) || (RestorePause is { IsOfWholeGroup: true } pause && pause.AppliesIn(image));
 
     /// <summary>Returns whether the whole group or any of its topics is paused.</summary>
     public bool HasPauseIn(MetadataImage image) => image.IsHeld(Id) || RestorePause?.AppliesIn(image) == true;

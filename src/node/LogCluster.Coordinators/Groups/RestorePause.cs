@@ -34,8 +34,19 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
                 continue;
             var hasCommits = entry.CommitsEndOffset > 0;
             if (!request.IsPreview && hasCommits && read.Exists(decision.Image.IsRestoring))
-                new RestorePause(read, group is not (ConsumerGroup or ClassicGroup { Protocol: not Holds.StreamsProtocol })).Begin(group, decision);
-            response.Groups.Add(new() { Name = entry.Id, Topics = read, HasCommits = hasCommits, HasRevoked = HasRevoked(group, read, decision) });
+                new RestorePause(read, group is not (ConsumerGroup or ClassicGroup { Protocol: not Holds.StreamsProtocol })).Begin(
+                    group,
+                    decision
+                );
+            response.Groups.Add(
+                new()
+                {
+                    Name = entry.Id,
+                    Topics = read,
+                    HasCommits = hasCommits,
+                    HasRevoked = HasRevoked(group, read, decision),
+                }
+            );
         }
 
         return response;
@@ -46,7 +57,9 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
         {
             ClassicGroup classic when !group.IsHeldIn(decision.Image) => Holds.HasRevoked(classic, read, decision.Timers.ElapsedMs),
             // A member may still own the partitions under the id of the deleted topic.
-            ConsumerGroup modern => modern.Members.SelectMany(member => member.Owned).All(id => decision.Image.FindTopic(id.TopicId) is { } topic && !read.Contains(topic.Name)),
+            ConsumerGroup modern => modern
+                .Members.SelectMany(member => member.Owned)
+                .All(id => decision.Image.FindTopic(id.TopicId) is { } topic && !read.Contains(topic.Name)),
             _ => group.IsHoldEffective(decision),
         };
 

@@ -20,7 +20,10 @@ internal sealed class DeletedEpochs
     public void Add(TopicImage topic)
     {
         Array.Resize(ref _entries, CountMax);
-        _entries[_next] = (HashOf(topic.Name), topic.Partitions.Values.Select(partition => partition.LeaderEpoch.Value + 1).DefaultIfEmpty().Max());
+        _entries[_next] = (
+            HashOf(topic.Name),
+            topic.Partitions.Values.Select(partition => partition.LeaderEpoch.Value + 1).DefaultIfEmpty().Max()
+        );
         _next = (_next + 1) % CountMax;
     }
 

@@ -29,7 +29,15 @@ public static class RestoredRecords
             yield break;
         var epoch = new LeaderEpoch(Math.Max(wanted.LeaderEpoch, state.DeletedEpochs.NextOf(topic.Name)));
         if (topic.Partitions.GetValueOrDefault(wanted.PartitionId) is { } current && current.LeaderEpoch < epoch)
-            yield return MetadataImageRecords.Partition(topic.Id, wanted.PartitionId, current with { LeaderEpoch = epoch, PartitionEpoch = current.PartitionEpoch + 1 });
+            yield return MetadataImageRecords.Partition(
+                topic.Id,
+                wanted.PartitionId,
+                current with
+                {
+                    LeaderEpoch = epoch,
+                    PartitionEpoch = current.PartitionEpoch + 1,
+                }
+            );
     }
 
     /// <summary>Returns the settings, credentials, permissions and quotas that a restore would add to this image.</summary>

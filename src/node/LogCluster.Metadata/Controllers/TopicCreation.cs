@@ -109,7 +109,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         // Epoch 0 shows that a queue never had another leader. A restore raises the epoch after it has filled the log.
-        var keepsEpoch = topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
+        var keepsEpoch =
+            topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
         var firstEpoch = keepsEpoch ? 0 : _deletedEpochs.NextOf(topic.Name);
         partitions.ForEach(partition => partition.LeaderEpoch = firstEpoch);
         if (!validateOnly)

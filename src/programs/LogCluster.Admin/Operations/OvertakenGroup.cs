@@ -31,13 +31,17 @@ internal sealed class OvertakenGroup(AdminClient admin, string group)
                 return;
             await admin.Holds.RequireChangeableAsync(group);
             var committed = await admin.Commits.FetchAsync(group, isStable: true);
-            var behind = starts.Where(start => committed.TryGetValue(start.Key, out var known) && known.Offset < start.Value).ToDictionary();
+            var behind = starts
+                .Where(start => committed.TryGetValue(start.Key, out var known) && known.Offset < start.Value)
+                .ToDictionary();
             if (behind.Count > 0)
                 await admin.Commits.CommitAsync(group, behind);
         });
 
     public Task ResumeAsync() =>
-        _mustResume ? TryAsync($"Group {group} may still be paused; run logctl groups resume {group}.", () => admin.Holds.ReleaseAsync(group)) : Task.CompletedTask;
+        _mustResume
+            ? TryAsync($"Group {group} may still be paused; run logctl groups resume {group}.", () => admin.Holds.ReleaseAsync(group))
+            : Task.CompletedTask;
 
     private async Task TryAsync(string consequence, Func<Task> step)
     {

@@ -39,7 +39,9 @@ public sealed class TopicTrim(AdminClient admin)
         return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
             GroupWarnings = await CheckGroupsAsync(
-                targets.Where(one => one.Value > starts[one.Key].Offset && (one.Value < ends[one.Key].Offset || !ends[one.Key].IsStalledEnd)).ToDictionary()
+                targets
+                    .Where(one => one.Value > starts[one.Key].Offset && (one.Value < ends[one.Key].Offset || !ends[one.Key].IsStalledEnd))
+                    .ToDictionary()
             ),
             Stalled = [.. targets.Keys.Where(id => ends[id].IsStalledEnd && targets[id] == ends[id].Offset)],
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
@@ -64,7 +66,10 @@ public sealed class TopicTrim(AdminClient admin)
             await Task.WhenAll(groups.Select(group => group.ResumeAsync()));
         }
 
-        return result with { GroupProblems = [.. groups.SelectMany(group => group.Problems)] };
+        return result with
+        {
+            GroupProblems = [.. groups.SelectMany(group => group.Problems)],
+        };
     }
 
     /// <summary>Finds the visible consumer groups whose committed offsets are below the new log start offsets.</summary>
@@ -79,7 +84,12 @@ public sealed class TopicTrim(AdminClient admin)
             return groups
                 .Zip(await admin.Commits.OfAsync(groups))
                 .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
-                .Select(PlanWarning (group) => group.First.IsActive ? new PlanWarning.GroupMoved(group.First.Group) : new PlanWarning.GroupOvertaken(group.First.Group));
+                .Select(
+                    PlanWarning (group) =>
+                        group.First.IsActive
+                            ? new PlanWarning.GroupMoved(group.First.Group)
+                            : new PlanWarning.GroupOvertaken(group.First.Group)
+                );
         });
         return
         [
@@ -127,7 +137,10 @@ public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPar
     {
         if (Failed.Count + GroupProblems.Count == 0)
             return;
-        var outcome = Failed.Count == 0 ? "The records are deleted." : $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}.";
+        var outcome =
+            Failed.Count == 0
+                ? "The records are deleted."
+                : $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}.";
         throw new AdminException(string.Join(' ', GroupProblems.Prepend(outcome)));
     }
 }

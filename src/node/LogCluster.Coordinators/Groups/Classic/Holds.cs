@@ -26,8 +26,15 @@ internal static class Holds
             return;
         var image = decision.Image;
         group.WithheldTopics ??= InferWithheldTopics(group, image);
-        if (group.IsHeldIn(image) != IsEmptied(group) || !group.WithheldTopics.SequenceEqual(group.PausedTopicsIn(image), StringComparer.Ordinal))
-            Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, group.HasPauseIn(image) ? "it is paused" : "it was resumed"), decision);
+        if (
+            group.IsHeldIn(image) != IsEmptied(group)
+            || !group.WithheldTopics.SequenceEqual(group.PausedTopicsIn(image), StringComparer.Ordinal)
+        )
+            Rebalances.Prepare(
+                group,
+                new(RebalanceCause.HoldChanged, group.HasPauseIn(image) ? "it is paused" : "it was resumed"),
+                decision
+            );
     }
 
     /// <summary>Returns the leader's SyncGroup request, without the paused partitions.</summary>
@@ -36,16 +43,23 @@ internal static class Holds
         group.IsEmptied = group.IsConsumerGroup && group.IsHeldIn(decision.Image);
         var withheld = group.WithheldTopics = group.PausedTopicsIn(decision.Image);
         if (IsEmptied(group))
-            return sync with { Assignments = group.Members.ToDictionary(member => member.Id, _ => NothingFor(group), StringComparer.Ordinal) };
-        return withheld.Count == 0 ? sync : sync with { Assignments = sync.Assignments.ToDictionary(one => one.Key, one => Without(withheld, one.Value), StringComparer.Ordinal) };
+            return sync with
+            {
+                Assignments = group.Members.ToDictionary(member => member.Id, _ => NothingFor(group), StringComparer.Ordinal),
+            };
+        return withheld.Count == 0
+            ? sync
+            : sync with
+            {
+                Assignments = sync.Assignments.ToDictionary(one => one.Key, one => Without(withheld, one.Value), StringComparer.Ordinal),
+            };
     }
 
     /// <summary>
     /// Returns whether all members have revoked their partitions. A cooperative member commits and rejoins after receiving the empty
     /// assignment (KIP-429), so this allows it up to the rebalance timeout.
     /// </summary>
-    public static bool HasRevokedAll(ClassicGroup group, long monotonicMs) =>
-        IsEmptied(group) && OwnsNone(group, _ => true, monotonicMs);
+    public static bool HasRevokedAll(ClassicGroup group, long monotonicMs) => IsEmptied(group) && OwnsNone(group, _ => true, monotonicMs);
 
     /// <summary>Like <see cref="HasRevokedAll"/>, for the partitions of some topics.</summary>
     public static bool HasRevoked(ClassicGroup group, List<string> topics, long monotonicMs) =>
@@ -55,21 +69,25 @@ internal static class Holds
         group.State == ClassicGroupState.Stable
         && (
             monotonicMs - group.SyncedAtMs > group.RebalanceTimeoutMs
-            || group.Members.All(member => ConsumerProtocol.ReadSubscription(member.MetadataOf(group.Protocol))?.Owned().Any(id => isPaused(id.Topic)) != true)
+            || group.Members.All(member =>
+                ConsumerProtocol.ReadSubscription(member.MetadataOf(group.Protocol))?.Owned().Any(id => isPaused(id.Topic)) != true
+            )
         );
 
     private static ReadOnlyMemory<byte> Without(IReadOnlyList<string> topics, ReadOnlyMemory<byte> encoded) =>
         ConsumerProtocol.ReadAssignment(encoded) is { } assignment
-            ? ConsumerProtocol.WriteAssignment(assignment.Partitions().Where(id => !topics.Contains(id.Topic, StringComparer.Ordinal)), assignment.UserData ?? default)
+            ? ConsumerProtocol.WriteAssignment(
+                assignment.Partitions().Where(id => !topics.Contains(id.Topic, StringComparer.Ordinal)),
+                assignment.UserData ?? default
+            )
             : NoPartitions;
 
     /// <summary>Finds the restored topics that no member has, so that a new coordinator ends its predecessor's pause.</summary>
     private static List<string> InferWithheldTopics(ClassicGroup group, MetadataImage image) =>
         [
-            .. from topic in group.SubscribedTopics?.AsEnumerable() ?? []
-            where image.ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(BackupKeys.OriginKey)
-            where !group.Summarize(image).SelectMany(member => member.Partitions).Any(id => id.Topic == topic)
-            select topic,
+            .. (group.SubscribedTopics?.AsEnumerable() ?? [])
+                .Where(topic => image.ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(BackupKeys.OriginKey))
+                .Where(topic => !group.Summarize(image).SelectMany(member => member.Partitions).Any(id => id.Topic == topic)),
         ];
 
     /// <summary>

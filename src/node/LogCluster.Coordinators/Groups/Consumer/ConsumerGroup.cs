@@ -52,7 +52,8 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
         return base.WantedBy(member, image)
             .Where(partition =>
                 image.TopicNamesById.TryGetValue(partition.TopicId, out var topic)
-                && (member.Topics.Contains(topic) || matches.Contains(topic)) && !paused.Contains(topic, StringComparer.Ordinal)
+                && (member.Topics.Contains(topic) || matches.Contains(topic))
+                && !paused.Contains(topic, StringComparer.Ordinal)
             );
     }
 
