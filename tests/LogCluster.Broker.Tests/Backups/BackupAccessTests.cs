@@ -136,7 +136,11 @@ public sealed class BackupAccessTests
             Assert.Equal((0, 0, 0), await CountAccessAsync(connection));
 
             request.WithUsers = 1;
+            var preview = (await target.OperateAsync(RpcCalls.PreviewRestore, request)).Restore!;
+            foreach (var change in (string[])["the user", "the ACL", "the quota"])
+                ExpectSentence(preview.Notes, "Access change", change, "shop");
             await target.RestoreAsync(request);
+            Assert.DoesNotContain((await target.RestoreAsync(request)).Notes, note => note.StartsWith("Access", StringComparison.Ordinal));
             Assert.Equal((1, 1, 1), await CountAccessAsync(connection));
         });
     }
@@ -203,6 +207,22 @@ public sealed class BackupAccessTests
                     },
                     version: 1
                 );
+        });
+    }
+
+    [Fact]
+    public void The_preview_names_a_revoked_permission_that_it_would_grant_again()
+    {
+        var permission = new CatalogEntry(new(CatalogKind.Permission, "shop", "/"), "^orders$", ".*", ".*");
+        using var source = WithTenants(key: "");
+        source.Run(async () =>
+        {
+            await source.Machine(1).Run(() => MetadataLogs.StoreAsync(source.Node(1), permission));
+            await source.BackUpAsync();
+            await source.Machine(1).Run(() => MetadataLogs.StoreAsync(source.Node(1), CatalogEntry.Removal(permission.Key)));
+            var request = Everything();
+            request.WithUsers = 1;
+            ExpectSentence((await source.OperateAsync(RpcCalls.PreviewRestore, request)).Restore!.Notes, "(shop, /)", "^orders$");
         });
     }
 

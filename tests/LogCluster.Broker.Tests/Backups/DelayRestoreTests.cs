@@ -241,6 +241,67 @@ public sealed class DelayRestoreTests
         });
     }
 
+    [Fact]
+    public void Messages_that_are_due_during_the_restore_arrive_once()
+    {
+        using var cluster = WithBackup(3);
+        cluster.RunAmqp(2, async channel =>
+        {
+            var delaysMs = Enumerable.Range(10, 100).Select(step => step * 200).ToArray();
+            await DeleteBehindExchangeAsync(cluster, channel, delaysMs);
+            await cluster.Delay(TimeSpan.FromSeconds(3));
+            await RestoreAsync(cluster);
+            await channel.PublishAsync("later", "", "1", new() { ["headers"] = new Table { ["x-delay"] = 1 } });
+            await cluster.BackUpAsync();
+            await RestoreAsync(cluster);
+            await cluster.Delay(TimeSpan.FromSeconds(20));
+            Assert.Equal([1, .. delaysMs], (await channel.DrainAsync("jobs")).Select(int.Parse).Order());
+        });
+    }
+
+    [Fact]
+    public void A_redeclared_queue_and_its_restored_predecessor_share_the_delayed_messages()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            var pointMs = await DeleteBehindExchangeAsync(cluster, channel, 5_000, 40_000);
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            await channel.BindAsync(await channel.DeclareAsync("jobs"), "later");
+            await RestoreAsync(cluster, "old", pointMs);
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+            Assert.Equal(["5000"], await channel.DrainAsync("old"));
+            Assert.Equal(["40000"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_delayed_exchange_is_not_copied_while_a_rollback_would_discard_the_copy()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, channel => DeleteBehindExchangeAsync(cluster, channel, 5_000));
+        cluster.Kill(1);
+        MetadataLogs.Append(cluster.Machine(1), MetadataLogs.OwnLevel(2));
+        cluster.Start(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.BackUpAsync();
+            await connection.ExpectRefusalAsync(Jobs(""), "logctl cluster finalize");
+        });
+    }
+
+    /// <summary>Backs up and deletes a queue whose messages wait in a delayed exchange. Returns the time of the restore point.</summary>
+    private static async Task<long> DeleteBehindExchangeAsync(TestCluster cluster, AmqpChannel channel, params int[] delaysMs)
+    {
+        await channel.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+        await channel.BindAsync(await channel.DeclareAsync("jobs"), "later");
+        foreach (var delayMs in delaysMs)
+            await channel.PublishAsync("later", "", $"{delayMs}", new() { ["headers"] = new Table { ["x-delay"] = delayMs } });
+        var pointMs = await cluster.BackUpAsync();
+        await channel.CallAsync("queue.delete", "jobs");
+        return pointMs;
+    }
+
     /// <summary>Sends a message with each delay to two queues, and returns the time of the following restore point.</summary>
     private static async Task<long> SendAndBackUpAsync(TestCluster cluster, AmqpChannel channel, params int[] seconds)
     {

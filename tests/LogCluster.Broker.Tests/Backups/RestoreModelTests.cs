@@ -159,9 +159,6 @@ public sealed class RestoreModelTests
         {
             var report = await cluster.RestoreAsync(request);
             outcome.Differences.AddRange(report.Differences);
-            // A restored exchange first routes its overdue messages. A queue that is restored meanwhile would get them twice.
-            if (report.Items.Exists(item => item.Kind == "exchange"))
-                await cluster.Delay(TimeSpan.FromSeconds(3));
             outcome.Repeated.AddRange((await cluster.RestoreAsync(request)).Differences);
         }
 
