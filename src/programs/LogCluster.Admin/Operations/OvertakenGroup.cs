@@ -13,7 +13,7 @@ internal sealed class OvertakenGroup(AdminClient admin, string group)
     /// <summary>One sentence for each failed step.</summary>
     public List<string> Problems { get; } = [];
 
-    private string NotMoved => $"Group {group} may skip the remaining records; move it to the log start with logctl offsets reset.";
+    private string NotMoved => $"Group {group} may skip the remaining records; reset its offsets to the log start.";
 
     public Task PauseAsync() => TryAsync(NotMoved, async () =>
         {
@@ -40,7 +40,7 @@ internal sealed class OvertakenGroup(AdminClient admin, string group)
 
     public Task ResumeAsync() =>
         _mustResume
-            ? TryAsync($"Group {group} may still be paused; run logctl groups resume {group}.", () => admin.Holds.ReleaseAsync(group))
+            ? TryAsync($"Group {group} may still be paused; resume it.", () => admin.Holds.ReleaseAsync(group))
             : Task.CompletedTask;
 
     private async Task TryAsync(string consequence, Func<Task> step)
