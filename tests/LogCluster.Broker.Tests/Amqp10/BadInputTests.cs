@@ -51,7 +51,7 @@ public sealed class BadInputTests
                 var link = await client.SenderAsync("jobs");
                 var budget = broker.Node.Budgets!.AmqpPublishes;
                 budget.Charge(2 * budget.LimitBytes);
-                for (var i = 0; i < 100; i++)
+                for (var i = 0; i < 2_100; i++)
                     link.Transfer(Message("flood"));
                 await broker.Delay(Amqp10Nodes.Moment);
                 budget.Release(2 * budget.LimitBytes);

@@ -76,21 +76,50 @@ public sealed class FlowControlTests
             }
         );
 
-    [Fact]
-    public void A_blocked_publisher_gets_no_credit_while_its_connection_consumes() =>
+    [Theory]
+    [InlineData(10)]
+    [InlineData(1_000_000)]
+    public void A_burst_never_waits_for_credit_so_its_commit_cannot_overtake_it(int earlierBytes) =>
         Amqp10Nodes.Run(
-            async (broker, client, channel) =>
+            async (_, client, channel) =>
             {
+                var sender = await client.SenderAsync("jobs");
+                await sender.SendAsync(new string('x', earlierBytes));
+                var transaction = await Amqp10Transaction.DeclareAsync(client);
+                Assert.InRange(sender.Credit, 1_000, int.MaxValue);
+
+                // Apache NMS and Proton commit without waiting for their sends.
+                var sending = Task.WhenAll(Enumerable.Range(0, 50).Select(n => transaction.SendAsync(sender, $"{n}")));
+                Assert.Null(await transaction.DischargeAsync());
+                await sending;
+                Assert.Equal(51, await channel.CountAsync("jobs"));
+            }
+        );
+
+    [Theory]
+    [InlineData(2_500, 10)]
+    [InlineData(300, 100_000)]
+    public void A_blocked_publisher_runs_out_of_credit_or_window_while_its_connection_consumes(int count, int bytes) =>
+        Amqp10Nodes.Run(
+            async (broker, _, channel) =>
+            {
+                var transfers = broker.Node.Budgets!.AmqpTransfers;
+                transfers.Charge(transfers.FreeBytes - (20 << 20));
+                var client = await broker.OpenAmqp10Async();
                 var (sender, receiver) = (await client.SenderAsync("out"), await client.ReceiverAsync("in", credit: 0));
                 await channel.FillAsync("in", "first", "second");
                 var budget = broker.Node.Budgets!.AmqpPublishes;
                 budget.Charge(budget.LimitBytes + budget.OverdraftBytes);
-                var sending = Task.WhenAll(Enumerable.Range(0, 100).Select(_ => sender.SendAsync(new string('x', 200_000))));
+                Assert.InRange(client.SendWindow, 1_000, int.MaxValue);
+                List<Task<Descriptor>> sending = [];
+                for (; sending.Count < count; await broker.Delay(TimeSpan.FromMilliseconds(1)))
+                    sending.Add(sender.SendAsync(new string('x', bytes)));
                 await broker.Delay(Amqp10Nodes.Moment);
                 await receiver.FlowAsync(5, drains: true);
-                Assert.Equal((0, 0, 2), (sender.Credit, client.Outcomes.Count, receiver.Deliveries.Count));
+                Assert.Equal((0, 0, 2), (bytes > 10 ? client.SendWindow : sender.Credit, client.Outcomes.Count, receiver.Deliveries.Count));
+                Assert.InRange(transfers.FreeBytes, 5 << 20, 20 << 20);
                 budget.Release(budget.LimitBytes + budget.OverdraftBytes);
-                Assert.All(await sending, outcome => Assert.Equal(Descriptor.Accepted, outcome));
+                Assert.All(await Task.WhenAll(sending), outcome => Assert.Equal(Descriptor.Accepted, outcome));
             }
         );
 

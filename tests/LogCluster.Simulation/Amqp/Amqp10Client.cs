@@ -18,12 +18,16 @@ internal sealed class Amqp10Client(IFrameChannel socket, TimeProvider time) : ID
     private TaskCompletionSource _changed = new();
     private uint _receivedCount;
     private uint _sentCount;
+    private long _sendWindowEnd;
     private uint _nextDeliveryId = uint.MaxValue - 2;
 
     public int FrameBytesMax { get; init; } = Amqp10Framing.FrameBytesMax;
 
     /// <summary>The number of transfer frames that the node may send in total. <see cref="SendFlow"/> announces it.</summary>
     public uint WindowEnd { get; set; } = int.MaxValue;
+
+    /// <summary>The number of transfer frames that the session window of the node still allows.</summary>
+    public long SendWindow => _sendWindowEnd - _sentCount;
 
     public bool AnswersHeartbeats { get; set; } = true;
 
@@ -216,6 +220,8 @@ internal sealed class Amqp10Client(IFrameChannel socket, TimeProvider time) : ID
         if (frame.Length > FrameBytesMax || _receivedCount > WindowEnd)
             throw new InvalidDataException("The node has exceeded the frame size or the session window.");
         _seen.Add(body.Descriptor);
+        if (channel == 0 && body.Descriptor is Descriptor.Begin or Descriptor.Flow)
+            _sendWindowEnd = (body.Descriptor == Descriptor.Begin ? body[2].Number : body[0].Number + body[1].Number)!.Value;
         switch (channel == 0 ? body.Descriptor : Descriptor.Unknown)
         {
             case Descriptor.None when AnswersHeartbeats:

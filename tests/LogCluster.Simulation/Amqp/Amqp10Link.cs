@@ -45,7 +45,7 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
         try
         {
             await previous;
-            await UntilAsync(() => Credit > 0);
+            await UntilAsync(() => Credit > 0 && client.SendWindow > 0);
             id = Transfer(message, state: state);
         }
         finally

@@ -39,6 +39,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
         }
 
         _waiting.Enqueue(delivery);
+        Session.Window.WaitingBytes += delivery.MemoryBytes;
         if (_waiting.Count == 1)
             _processing = ProcessAllAsync();
     }
@@ -49,7 +50,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
     {
         if (!IsOpen)
             return;
-        var window = Connection.IsOutputFull ? 0 : Window;
+        var window = Connection.IsOutputFull && DeliveryCount != Request.InitialDeliveryCount ? 0 : Window;
         var addedCredit = window - UnsettledCount - Credit;
         var grants = addedCredit >= Math.Max(1, window / 4);
         Credit += grants ? (uint)addedCredit : 0;
@@ -93,7 +94,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
 
     private async Task ProcessAllAsync()
     {
-        for (; _waiting.TryPeek(out var delivery); _waiting.Dequeue().Dispose())
+        for (; _waiting.TryPeek(out var delivery); Release(_waiting.Dequeue()))
         {
             _progressMs = Connection.MonotonicMs;
             if (Failure is not null || Connection.HasFailed)
@@ -120,6 +121,12 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
         }
 
         Touch();
+    }
+
+    private void Release(IncomingDelivery delivery)
+    {
+        Session.Window.WaitingBytes -= delivery.MemoryBytes;
+        delivery.Dispose();
     }
 
     /// <summary>Rejects a message. A pre-settled message has no outcome, so the link is detached to notify the client.</summary>

@@ -21,7 +21,8 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
 
     protected override int UnsettledCount => base.UnsettledCount + _unconfirmed.Count;
 
-    protected override int Window => _publisher.Window;
+    /// <summary>Ample for any message size. Without credit, clients buffer sends, and their commit or close overtakes those.</summary>
+    protected override int Window => 2_048;
 
     public override void Flush()
     {

@@ -7,14 +7,13 @@ using LogCluster.QueueService.Protocols;
 namespace LogCluster.Amqp10.Sessions;
 
 /// <summary>
-/// A session (section 2.5): it dispatches frames to its links, and counts transfers. The incoming window is always reopened, because link
-/// credit applies the backpressure. After an error it discards frames until the client's end.
+/// A session (section 2.5): it dispatches frames to its links, and counts transfers. After an error it discards frames until
+/// the client's end.
 /// </summary>
 /// <param name="channel">The channel number for frames that the broker sends.</param>
 /// <param name="touch">Schedules a flush at the end of the turn.</param>
 internal sealed class Session(QueueConnection connection, ushort channel, Begin begin, Action<Session> touch)
 {
-    private const uint IncomingWindow = 1 << 14;
     private const uint OutgoingWindow = int.MaxValue;
     private const int LinksMax = 1 << 14;
 
@@ -33,8 +32,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     private readonly HashSet<Link> _links = [];
     private readonly HashSet<Link> _touched = [];
     private readonly List<Link> _flushing = [];
-    private uint _nextIncomingId = begin.NextOutgoingId;
-    private uint _receivedSinceFlow;
+
     private AmqpException? _failure;
 
     private bool _hasSentEnd;
@@ -53,6 +51,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     public NumberPool Handles { get; } = new();
 
+    public IncomingWindow Window { get; } = new(begin.NextOutgoingId, connection.Inbound.TransferBudget);
+
     public TransferSender Transfers => field ??= new(this, begin.IncomingWindow);
 
     public UnsettledTransfers Unsettled { get; } = new();
@@ -69,7 +69,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     public async Task StartAsync(ushort remoteChannel)
     {
-        Writer.WriteBegin(remoteChannel, nextOutgoingId: 0, IncomingWindow, OutgoingWindow, handleMax: LinksMax - 1);
+        Writer.WriteBegin(remoteChannel, nextOutgoingId: 0, Window.Renew(), OutgoingWindow, handleMax: LinksMax - 1);
         try
         {
             await Admitted;
@@ -102,7 +102,6 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     /// <summary>Handles a transfer frame, and takes ownership of the delivery that it completes.</summary>
     public void Receive(uint handle, IncomingDelivery? delivery)
     {
-        _nextIncomingId++;
         if (delivery?.Transfer is { TransactionId: { } transactionId, IsAborted: false })
             delivery.Enlist(Transactions.Find(transactionId));
         if (IsEnding || _byHandle.GetValueOrDefault(handle) is not IncomingLink link)
@@ -112,9 +111,10 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
             return;
         }
 
-        if (++_receivedSinceFlow >= IncomingWindow / 2)
-            WriteFlow(link: null);
-        if (delivery is not null)
+        Window.OnTransfer(handle, delivery);
+        if (delivery is null)
+            touch(this);
+        else
             link.Receive(delivery);
     }
 
@@ -145,6 +145,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         }
 
         _flushing.Clear();
+        if (!IsEnding && Window.NeedsRenewal)
+            WriteFlow(link: null);
         if (
             Transfers.WithheldBytes > Amqp10Framing.FrameBytesMax
             && connection.IsOutputMemoryAwaited
@@ -172,12 +174,9 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         touch(this);
     }
 
-    /// <summary>Writes a flow, which reopens the incoming window.</summary>
-    public void WriteFlow(LinkFlow? link)
-    {
-        Writer.WriteFlow(_nextIncomingId, IncomingWindow, nextOutgoingId: Transfers.NextTransferId, OutgoingWindow, link);
-        _receivedSinceFlow = 0;
-    }
+    /// <summary>Writes a flow, which also renews the incoming window.</summary>
+    public void WriteFlow(LinkFlow? link) =>
+        Writer.WriteFlow(Window.NextId, Window.Renew(), nextOutgoingId: Transfers.NextTransferId, OutgoingWindow, link);
 
     public SurveyResult.ChannelFacts Describe() =>
         new()
@@ -213,6 +212,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
                 var detach = Detach.Read(performative);
                 if (!_byHandle.Remove(detach.Handle, out var link))
                     throw Unattached(detach.Handle);
+                Window.OnDetach(detach.Handle);
                 link.OnDetach(detach);
                 OnClosed(link);
                 break;

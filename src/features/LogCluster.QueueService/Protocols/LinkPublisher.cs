@@ -7,13 +7,10 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Protocols;
 
 /// <summary>
-/// Publishes the messages of one link. Unlike a channel it never blocks its connection: it waits for memory on its own, and its
-/// <see cref="Window"/> tells the protocol how much credit to grant.
+/// Publishes the messages of one link. Unlike a channel it never blocks its connection: it waits for memory on its own.
 /// </summary>
 public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
 {
-    private const int WindowMax = 2_048;
-
     private readonly IPublisherOwner _owner;
     private readonly ChannelPublisher _publisher;
     private readonly Queue<int> _pendingSizes = new();
@@ -24,14 +21,11 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     private bool _isReturned;
     private bool _isDelayed;
 
-    /// <summary>A decaying maximum of the message sizes. It starts high, so that a new link gets little credit.</summary>
-    private int _expectedBytes = 512 << 10;
+    /// <summary>A decaying maximum of the message sizes.</summary>
+    private int _expectedBytes;
 
     public LinkPublisher(QueueConnection connection, IPublisherOwner owner)
         : base(connection, owner) => (_owner, _publisher) = (owner, new(this, Session) { Confirms = true });
-
-    /// <summary>The credit window: how many messages of the recent size fit in this link's share of publish memory.</summary>
-    public int Window => (int)Math.Clamp(Session.InboundLimiter.PendingBytesMax(_expectedBytes) / _expectedBytes, 1, WindowMax);
 
     /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
     public long WaitingSinceMs => _publisher.WaitingSinceMs;
