@@ -147,6 +147,9 @@ public static class FindingText
             Finding.RightLost f =>
                 $"an owner of {f.Work} no longer has a required permission: {f.Denial}. Grant it, or reapply the setting as another user",
             Finding.RouteStopped f => f.Description,
+            Finding.QueueNameShadowed f => $"AMQP 1.0 clients reach the queue {QueueText.WordsFor(f.Queue, f.Vhost)} only as "
+                + $"/queues/{Uri.EscapeDataString(f.Queue)}, because its name has an address syntax. "
+                + "Use that address, or move its messages with logctl queues move and delete it",
             Finding.SubscriberSlow f => $"the {QueueText.TitleOf(f.Subscription)} is too slow, and blocks its publishers. "
                 + $"Find it with: logctl queues consumers {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.SubscriptionUnbound f => $"the {QueueText.TitleOf(f.Subscription)} has no binding, and misses every message. "

@@ -48,6 +48,7 @@ public sealed class SelectorSyntaxTests
     [InlineData("missing OR TRUE", true)]
     [InlineData("'5%' LIKE '_!%' ESCAPE '!' AND '55' NOT LIKE '_!%' ESCAPE '!'", true)]
     [InlineData("JMSMessageID = 'ID:AMQP_ULONG:7' AND JMSType = 'invoice' AND JMSCorrelationID = 'c-1'", true)]
+    [InlineData("AMQPriority = 4 AND AMQDurable = 'NON_DURABLE' AND AMQTimestamp = 0 AND AMQExpiration = 0", true)]
     [InlineData("JMSPriority = 4 AND JMSDeliveryMode = 'NON_PERSISTENT' AND JMSTimestamp = 0", true)]
     public void A_condition_is_true_false_or_unknown(string condition, bool? expected) =>
         Assert.Equal((expected == true, expected == false), (Matches(condition), Matches($"NOT ({condition})")));

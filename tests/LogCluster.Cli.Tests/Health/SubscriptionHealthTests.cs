@@ -28,4 +28,25 @@ public sealed class SubscriptionHealthTests
 
         Assert.Equal(expected, SubscriptionChecks.Find([queue], [disk]).SingleOrDefault()?.GetType());
     }
+
+    [Theory]
+    [InlineData("topic://prices", false, true)]
+    [InlineData("jobs?consumer.prefetchSize=16", true, true)]
+    [InlineData("a,b", true, true)]
+    [InlineData("a,b", false, false)]
+    [InlineData("java:/jms/jobs", true, false)]
+    public void A_queue_whose_name_means_another_address_is_reported(string name, bool isAutoCreated, bool isReported)
+    {
+        var queue = new AmqpQueueRow("/", name, "jobs", "jobs")
+        {
+            Figures = new(0, 0, 0),
+            Arguments = isAutoCreated ? ["x-auto-created=true"] : [],
+            Policy = null,
+            MissingExchange = null,
+            Limit = default,
+            Consumers = [],
+        };
+
+        Assert.Equal(isReported, SubscriptionChecks.Find([queue], []).SingleOrDefault() is Finding.QueueNameShadowed);
+    }
 }

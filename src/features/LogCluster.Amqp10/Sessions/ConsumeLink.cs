@@ -45,7 +45,7 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
         var footer = DeliveryEncoder.WritePrefix(new(prefix), message, history);
         var payload = new Payload(prefix.WrittenMemory, message.Body, footer);
         if (payload.Length <= Request.MessageBytesMax)
-            Send(Request.IsPreSettled ? null : tag, payload);
+            Send(Request.IsPreSettled || _consumer.Browses ? null : tag, payload);
         else
             Fail(Errors.Of("amqp:link:message-size-exceeded", $"a message of {payload.Length} bytes exceeds the link's max-message-size"));
     }
@@ -75,8 +75,10 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
     protected override async Task OpenAsync()
     {
         var source = Request.Source;
-        var (selector, noLocal) = JmsSources.FiltersOf(source);
-        var options = new ConsumerOptions(Request.Name, Request.IsPreSettled, Request.Properties["rabbitmq:priority"].Number);
+        var appended = DestinationOptions.Split(Address ?? "").Options;
+        var (selector, noLocal) = JmsSources.FiltersOf(source, appended);
+        var priority = appended.Priority ?? Request.Properties["rabbitmq:priority"].Number ?? Request.Properties["priority"].Number;
+        var options = new ConsumerOptions(Request.Name, Request.IsPreSettled, priority) { IsSingleActive = appended.IsExclusive };
         var named = JmsSources.SubscriptionOf(Request, Connection.Parameters.ClientId);
         if (source.Value.IsNull)
         {
@@ -95,12 +97,13 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
             return;
         }
 
-        if (await ResolveAsync() is not { Kind: not AddressKind.Exchange } address)
-            throw Errors.InvalidField("the source address must be /queues/QUEUE, or the name of a queue or topic");
+        if (await ResolveAsync() is not { } address || address is { Kind: AddressKind.Exchange, BindingKey: null })
+            throw Errors.InvalidField("the source address must be /queues/QUEUE, /exchange/EXCHANGE/KEY, or the name of a queue or topic");
+        address = await _consumer.ResolveAsync(address, named);
         if (address.Kind == AddressKind.Topic)
             await SubscribeAsync(named with { Topic = address.Name, Selector = selector, NoLocal = noLocal }, options);
         else
-            await _consumer.OpenAsync(address, options, selector, Request.Browses);
+            await _consumer.OpenAsync(address, options, selector, browses: source.Copies);
     }
 
     protected override Task DrainAsync() => _consumer.DrainAsync();

@@ -124,7 +124,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     {
         if (attach.Node.IsDynamic)
             Address = await Endpoint!.CreateTemporaryAsync(attach.Node.IsTopic);
-        return Address is null ? null : Addresses.Parse(Address, attach.Node.IsTopic);
+        return Address is null ? null : Addresses.Parse(Address, attach.Node.Kind);
     }
 
     protected virtual void WriteOwnTerminus(ValueWriter fields) => Node.WriteTo(fields, Address);
@@ -170,7 +170,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
             attach.Name,
             Handle,
             role: attach.IsReceiver ? Role.Sender : Role.Receiver,
-            senderSettleMode: attach.IsPreSettled ? Attach.SenderSettles : attach.SenderSettleMode,
+            senderSettleMode: attach.SenderSettleMode,
             receiverSettleMode: attach.IsReceiver ? attach.ReceiverSettleMode : Attach.ReceiverSettlesFirst,
             writeSource: fields => WriteTerminus(fields, attach.Source, isOwn: attach.IsReceiver),
             writeTarget: fields => WriteTerminus(fields, attach.Target, isOwn: !attach.IsReceiver),

@@ -12,6 +12,9 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
     private readonly Queue<(Transfer Transfer, bool IsRouted)> _unconfirmed = new();
     private LinkAddress? _target;
 
+    /// <summary>Whether the target is a bare name without a capability, so that each message may select its routing type.</summary>
+    private bool _isUnspecified;
+
     public PublishLink(Session session, Attach attach)
         : base(session, attach) => _publisher = new(session.Connection, this);
 
@@ -53,13 +56,14 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
     protected override async Task OpenAsync()
     {
         _target = await ResolveAsync();
+        _isUnspecified = _target?.Kind == AddressKind.Unspecified;
         if (_target is { } target)
-            await _publisher.OpenAsync(target);
+            _target = await _publisher.OpenAsync(target);
     }
 
     protected override async ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body)
     {
-        var address = _target ?? AddressOf(sections);
+        var address = await _publisher.ResolveAsync(AddressOf(sections));
 
         // A reply to a client that has left must not roll back the work on its request.
         if (delivery.Transaction is not null && _publisher.HasVanished(address))
@@ -95,12 +99,16 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
         Session.Writer.WriteDisposition(Role.Receiver, first: id, last: null, settled: true, new(outcome, TransactionId: transactionId));
     }
 
-    private static LinkAddress AddressOf(MessageSections message)
+    private LinkAddress AddressOf(MessageSections message)
     {
-        const int JmsTopic = 1;
-        const int JmsTemporaryTopic = 3;
-        return message[PropertyField.To].Text is { Length: > 0 } to
-            ? Addresses.Parse(to, isTopic: message.Annotations["x-opt-jms-dest"].Number is JmsTopic or JmsTemporaryTopic)
-            : throw AmqpException.Precondition("a message on an anonymous link requires an address in its 'to' property");
+        var address = _target
+            ?? (
+                message[PropertyField.To].Text is { Length: > 0 } to
+                    ? Addresses.Parse(to, Addresses.KindOf(message.Annotations))
+                    : throw AmqpException.Precondition("a message on an anonymous link requires an address in its 'to' property")
+            );
+        if (_isUnspecified && !message.Annotations[Addresses.RoutingTypeAnnotation].IsNull)
+            return address with { Kind = Addresses.KindOf(message.Annotations) };
+        return address.RoutesBySubject ? address with { Key = Addresses.Checked(message[PropertyField.Subject].Text ?? "") } : address;
     }
 }

@@ -11,9 +11,9 @@ internal static class JmsSources
     /// Reads the selector and no-local filters, identified by descriptor. Rejects other filters, because clients do not notice when a
     /// filter is ignored.
     /// </summary>
-    public static (string Selector, bool NoLocal) FiltersOf(Terminus source)
+    public static (string Selector, bool NoLocal) FiltersOf(Terminus source, DestinationOptions appended)
     {
-        var (selector, noLocal) = ((string?)null, false);
+        var (selector, noLocal) = (appended.Selector, appended.NoLocal);
         foreach (var (name, filter) in source.Filters.Entries)
         {
             if (filter is { Descriptor: Descriptor.Selector, Text: { } text } && selector is null)
@@ -24,6 +24,8 @@ internal static class JmsSources
                 throw Errors.Unsupported($"the filter '{Excerpt.Of(name.Text ?? "")}'");
         }
 
+        if (selector is not null && JmsFields.FindUnsupported(selector) is { } identifier)
+            throw Errors.InvalidField($"this broker does not support {identifier} in a selector");
         return (string.IsNullOrWhiteSpace(selector) ? "" : selector, noLocal);
     }
 

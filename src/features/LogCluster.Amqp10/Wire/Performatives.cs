@@ -1,4 +1,5 @@
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp10.Wire;
 
@@ -68,10 +69,7 @@ internal sealed record Attach(
     public int SizeBytes { get; private init; }
 
     /// <summary>Whether the sender settles each delivery as it sends it.</summary>
-    public bool IsPreSettled => SenderSettleMode == SenderSettles || Browses;
-
-    /// <summary>Whether the client asks for copies of a queue's messages, which need no settlement.</summary>
-    public bool Browses => IsReceiver && Source is { Copies: true, IsTopic: false };
+    public bool IsPreSettled => SenderSettleMode == SenderSettles;
 
     /// <summary>The terminus at the broker's end.</summary>
     public Terminus Node => IsReceiver ? Source : Target;
@@ -126,6 +124,12 @@ internal readonly record struct Terminus(TypedValue Value)
     public TypedValue Outcomes => Value[9];
 
     public bool IsTopic => Has("topic") || Has("temporary-topic");
+
+    /// <summary>The meaning that the capabilities give a bare name. Only JMS and NMS clients send them by default.</summary>
+    public AddressKind Kind =>
+        IsTopic ? AddressKind.Topic
+        : Has("queue") || Has("temporary-queue") ? AddressKind.AutoCreatedQueue
+        : AddressKind.Unspecified;
 
     public bool Has(string capability) => Value[Value.Descriptor == Descriptor.Source ? 10 : 6].Contains(capability);
 

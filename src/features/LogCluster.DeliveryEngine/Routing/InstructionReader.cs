@@ -129,7 +129,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         try
         {
             var action = Read(message, appendedMs: 0);
-            var needsId = !message.IsRelayed() && (action != ExchangeAction.Send || settings.DeduplicationWindowMs > 0);
+            var needsId = !message.IsRelayed() && (action != ExchangeAction.Send || settings.RequiresIds);
             return action switch
             {
                 _ when needsId && message.Id is null => $"it requires the header {settings.IdHeader}",

@@ -35,6 +35,10 @@ public sealed class PatternTree<TBinding>
     /// <summary>Removes a binding that was added with this pattern.</summary>
     public PatternTree<TBinding> Without(string pattern, TBinding binding) => Change(pattern, bindings => bindings.Remove(binding));
 
+    /// <summary>Returns the bindings that were added with exactly this pattern.</summary>
+    public IEnumerable<TBinding> Find(string pattern) =>
+        WordsOf(pattern).Aggregate((Branch?)_root, (branch, word) => branch?.Find(word))?.Bindings ?? _none;
+
     /// <summary>Adds the bindings that match any of the keys to <c>matches</c>, without duplicates. Stops at the work limit.</summary>
     public void Match(List<string> keys, List<TBinding> matches, RoutingWork work)
     {

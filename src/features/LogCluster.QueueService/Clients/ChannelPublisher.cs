@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -58,8 +59,8 @@ internal sealed class ChannelPublisher
     public void Publish(in PublishRequest request, string? replyAddress, ClientTransaction? transaction = null)
     {
         var routed = Route(request, replyAddress);
-        if (request.IsDelayed)
-            Delay(routed, request.Message.Bytes.Length);
+        if (request.Instructions != default)
+            Delay(routed, request.Instructions, request.Message.Bytes.Length);
         var bytes = request.Message.MemoryBytes;
         if (transaction is not null)
         {
@@ -262,14 +263,14 @@ internal sealed class ChannelPublisher
         && (own.IsPrivate ? queue.Record.Connection == _session.Id : own.ClientId == _session.ClientId);
 
     /// <summary>Redirects a routed message to the delay queue, and charges the publisher for its later copies.</summary>
-    private void Delay(Routed routed, int sizeBytes)
+    private void Delay(Routed routed, DeliveryInstructions instructions, int sizeBytes)
     {
         if (routed.Replies is not null || routed.Queues.Exists(queue => queue.IsDelayQueue))
-            throw AmqpException.Precondition("a direct reply or a message with x-delay cannot have a delivery time");
+            throw AmqpException.Precondition("a direct reply or a message with x-delay cannot have a delivery time or a duplicate id");
         if (routed.Queues is [])
             return;
         var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
-        routed.Message = DeliveryDelays.Wrap(routed.Message, routed.Queues, delayQueue);
+        routed.Message = DeliveryDelays.Wrap(routed.Message, instructions, routed.Queues, delayQueue);
         Node.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
         routed.DelayedTargets = [.. routed.Queues];
         routed.Queues.Clear();

@@ -41,7 +41,7 @@ internal sealed class QueueOperations(ClientSession session)
     /// <summary>
     /// Creates a missing queue on first use, with the same checks as an explicit declaration; see <see cref="AutoCreatedQueues"/>.
     /// </summary>
-    public async Task AutoCreateAsync(string name)
+    public async Task AutoCreateAsync(string name, bool hasSingleActiveConsumer = false)
     {
         if (session.Topology.FindQueue(session.VirtualHost, name) is { } known)
         {
@@ -55,6 +55,8 @@ internal sealed class QueueOperations(ClientSession session)
         if (!Node.Config.AmqpAutoCreateQueuesEnable || Declarations.IsReserved(name))
             throw session.NotFound(Kind, name);
         var request = QueueRequest.AutoCreating(name);
+        if (hasSingleActiveConsumer)
+            request = request with { Arguments = FieldTable.Of([.. request.Arguments.Fields, Field.Of("x-single-active-consumer", true)]) };
         CheckArguments(name, request);
         await DeclareAsync(request);
     }

@@ -1,4 +1,5 @@
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
@@ -64,6 +65,6 @@ internal sealed record ConsumeRequest(string Tag, bool NoAck, bool Exclusive, Fi
 /// <param name="BodyBytes">The declared body size. An oversized body is omitted from <c>Message</c>.</param>
 internal readonly record struct PublishRequest(string Exchange, string Key, bool Mandatory, AmqpMessage Message, ulong BodyBytes)
 {
-    /// <summary>Whether the message must wait for its delivery time; see <see cref="DeliveryDelays"/>.</summary>
-    public bool IsDelayed { get; init; }
+    /// <summary>A message with any instruction passes through the delay queue; see <see cref="DeliveryDelays"/>.</summary>
+    public DeliveryInstructions Instructions { get; init; }
 }

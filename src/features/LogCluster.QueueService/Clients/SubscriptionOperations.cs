@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -41,7 +42,9 @@ internal readonly struct SubscriptionOperations(ClientSession session)
             var (user, topology) = (session.Connection.Caller.Principal, session.Topology);
             if (SelectorBudget.FaultOf(wanted, session.VirtualHost, user, () => topology.Queues) is { } fault)
                 throw AmqpException.Precondition(fault);
-            await DeleteAsync(known);
+
+            // Release 0.11.0 took such a topic literally, so an unchanged client must not discard its messages.
+            await (AddressSyntax.IsStructured(known.Topic) ? queues.DeleteAsync(name, ifUnused: true, ifEmpty: true) : DeleteAsync(known));
         }
 
         // A non-durable subscription is replicated too, so that it survives the node of its first consumer.
@@ -57,11 +60,22 @@ internal readonly struct SubscriptionOperations(ClientSession session)
     /// Binds a subscription's queue to its topic. If the user lacks write permission on the queue, an existing binding is left unchanged.
     /// </summary>
     public Task BindAsync(string name, (string Exchange, string Key) topic) =>
-        session.Readable(name) is var queue
-        && !session.Permissions.Allows(AclOperation.Write, queue.Protection)
-        && session.Topology.BindingsTo(queue).Exists(binding => (binding.Source.Name, binding.Record.Key) == topic)
+        session.Readable(name) is var queue && !session.Permissions.Allows(AclOperation.Write, queue.Protection) && IsBound(queue, topic)
             ? session.ConfirmKnownAsync()
             : new ExchangeOperations(session).BindAsync(new(topic.Exchange, name, IsToQueue: true, topic.Key, default));
+
+    /// <summary>Binds an ordinary queue to a topic. A consumer that may not do so can still use an existing binding.</summary>
+    public async Task BindConsumerQueueAsync(string name, string topic)
+    {
+        try
+        {
+            await BindAsync(name, (Subscription.Exchange, topic));
+        }
+        catch (AmqpException e) when (e.Code == ReplyCode.AccessRefused && IsBound(session.Readable(name), (Subscription.Exchange, topic)))
+        {
+            await session.ConfirmKnownAsync();
+        }
+    }
 
     /// <summary>Deletes a subscription with its messages, unless it has a consumer.</summary>
     public async Task DeleteAsync(Subscription subscription)
@@ -78,4 +92,7 @@ internal readonly struct SubscriptionOperations(ClientSession session)
 
     public static AmqpException InUse(Subscription subscription) =>
         new(ReplyCode.ResourceLocked, $"the subscription '{Excerpt.Of(subscription.Name)}' is in use; close its other consumers first");
+
+    private bool IsBound(AmqpQueue queue, (string Exchange, string Key) topic) =>
+        session.Topology.BindingsTo(queue).Exists(binding => (binding.Source.Name, binding.Record.Key) == topic);
 }

@@ -44,6 +44,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         set => _consumers.Credit = value;
     }
 
+    /// <summary>Whether the link receives copies, whose outcomes have no effect.</summary>
+    public bool Browses { get; private set; }
+
     public int UnsettledCount => _consumers.Unsettled.PushedCount;
 
     /// <summary>Whether the consumer must be flushed in every turn.</summary>
@@ -71,7 +74,14 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         Session.CountObjects(objects);
         _selectorObjects = objects;
         await Session.WaitForTurnAsync();
-        if (RouteOf(source).Exchange.Length > 0)
+        if (source.Kind == AddressKind.Exchange)
+        {
+            _topic = RouteOf(source);
+            Authorize();
+            source = new(AddressKind.Queue, await DeclareTemporaryAsync(subscription: null));
+            await new SubscriptionOperations(Session).BindAsync(source.Name, _topic.Value);
+        }
+        else if (RouteOf(source).Exchange.Length > 0)
         {
             await SubscribeAsync(new("", "", IsDurable: false, IsShared: false) { Topic = source.Name, Selector = selector }, options);
             return;
@@ -79,7 +89,16 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 
         _ = Session.FindQueue(source.Name, AclOperation.Read);
         if (source.Kind == AddressKind.AutoCreatedQueue)
-            await new QueueOperations(Session).AutoCreateAsync(source.Name);
+            await new QueueOperations(Session).AutoCreateAsync(source.Name, options.IsSingleActive);
+        if (
+            options.IsSingleActive
+            && Session.Readable(source.Name) is var queue
+            && !new QueueArguments(queue.Arguments).HasSingleActiveConsumer
+        )
+            throw AmqpException.Precondition($"consumer.exclusive requires that {queue} is created with x-single-active-consumer=true");
+        if (source.BindingKey is { } topic && !browses)
+            await new SubscriptionOperations(Session).BindConsumerQueueAsync(source.Name, topic);
+        Browses = browses;
         await _consumers.ConsumeAsync(source.Name, options.ToRequest() with { Selector = selector, Browses = browses });
     }
 
@@ -90,6 +109,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         const int RetryPauseMs = 200;
         await Session.WaitForTurnAsync();
         CheckSelector(subscription.Selector);
+        if (options.IsSingleActive && subscription.IsShared)
+            throw AmqpException.Precondition("a shared subscription does not support consumer.exclusive");
         Subscription.CheckLength("subscription name", subscription.Name);
         _topic = RouteOf(new(AddressKind.Topic, subscription.Topic));
         Authorize();
@@ -254,6 +275,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 /// <param name="Priority">The consumer priority, or null.</param>
 public sealed record ConsumerOptions(string Name, bool IsPreSettled, long? Priority)
 {
+    /// <summary>Whether the queue must have a single active consumer, which ActiveMQ calls an exclusive consumer.</summary>
+    public bool IsSingleActive { get; init; }
+
     internal ConsumeRequest ToRequest() =>
         new(
             Excerpt.Of(Name),

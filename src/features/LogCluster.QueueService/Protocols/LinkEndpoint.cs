@@ -35,6 +35,24 @@ public abstract class LinkEndpoint
         return name;
     }
 
+    /// <summary>
+    /// Determines the kind of an unspecified address: an existing queue, else a topic with an exact subscription, else a new queue.
+    /// </summary>
+    /// <param name="named">A consumer's subscription. If it is durable or shared, it is resumed, or created instead of a new queue.</param>
+    public async ValueTask<LinkAddress> ResolveAsync(LinkAddress address, Subscription? named = null)
+    {
+        if (address.Kind != AddressKind.Unspecified)
+            return address;
+        await Session.WaitForTopologyAsync();
+        var (topology, host, name) = (Session.Topology, Session.VirtualHost, address.Name);
+        var subscribes = named is { IsPrivate: false };
+        var isTopic =
+            topology.FindQueue(host, name) is not null || Declarations.IsReserved(name)
+                ? subscribes && topology.FindQueue(host, named!.QueueName)?.Subscription?.Topic == name
+                : subscribes || topology.HasExactSubscription(host, name);
+        return address with { Kind = isTopic ? AddressKind.Topic : AddressKind.AutoCreatedQueue };
+    }
+
     /// <summary>Fails the link if its user has lost a permission that it requires.</summary>
     public void Reauthorize() => Guard(Authorize);
 
@@ -120,7 +138,14 @@ public interface ILinkOwner
 
 /// <summary>The queue, exchange or topic that a link or message addresses. Names and keys have at most 255 bytes.</summary>
 /// <param name="Key">The routing key, for an exchange.</param>
-public readonly record struct LinkAddress(AddressKind Kind, string Name, string Key = "");
+public readonly record struct LinkAddress(AddressKind Kind, string Name, string Key = "")
+{
+    /// <summary>The key with which a consumer binds: this queue to amq.topic, or a temporary queue to this exchange. Null for none.</summary>
+    public string? BindingKey { get; init; }
+
+    /// <summary>Whether the subject of each message is its routing key.</summary>
+    public bool RoutesBySubject { get; init; }
+}
 
 /// <summary>The kinds of <see cref="LinkAddress"/>.</summary>
 public enum AddressKind
@@ -134,4 +159,7 @@ public enum AddressKind
 
     /// <summary>A routing key of amq.topic, or a temporary topic. It accepts messages even without subscribers.</summary>
     Topic,
+
+    /// <summary>A name that may mean a queue or a topic; see <see cref="LinkEndpoint.ResolveAsync"/>.</summary>
+    Unspecified,
 }

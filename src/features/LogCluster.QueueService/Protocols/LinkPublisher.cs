@@ -2,6 +2,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Protocols;
@@ -19,7 +20,10 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     private long _pendingBytes;
     private int _reservedBytes;
     private bool _isReturned;
-    private bool _isDelayed;
+    private DeliveryInstructions _instructions;
+
+    /// <summary>The delivery time of the last message that was sent through the delay queue.</summary>
+    private long _lastDueMs;
 
     /// <summary>A decaying maximum of the message sizes.</summary>
     private int _expectedBytes;
@@ -36,16 +40,17 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
 
     /// <summary>
     /// Opens the link to a fixed target, auto-creating the target if its address kind allows. Verifies that the target exists and is
-    /// writable.
+    /// writable, and returns it resolved.
     /// </summary>
-    public async Task OpenAsync(LinkAddress target)
+    public async Task<LinkAddress> OpenAsync(LinkAddress target)
     {
-        _target = target;
         await Session.WaitForTurnAsync();
+        _target = target = await ResolveAsync(target);
         await CreateIfMissingAsync(target);
         var (exchange, key) = RouteOf(target);
         if (!Exists(target))
             throw exchange.Length > 0 ? Session.NotFound("exchange", exchange) : Session.NotFound("queue", key);
+        return target;
     }
 
     /// <summary>Waits until the quota, the memory budget and the topology allow the next <see cref="Publish"/>.</summary>
@@ -55,10 +60,10 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         _expectedBytes = Math.Max(bytes, _expectedBytes - (_expectedBytes / 8));
         if (!HasRoom)
             await Session.Waits.UntilClientMayAsync(() => HasRoom);
-        if (_target is null)
+        if (_target?.Kind != address.Kind)
             await CreateIfMissingAsync(address);
-        _isDelayed = DeliveryDelays.DelayMsOf(properties, Session.Node.Runtime.WallClockMs) > 0;
-        if (_isDelayed && Session.FindDelayQueue() is null && Exists(address))
+        _instructions = InstructionsOf(properties);
+        if (_instructions != default && Session.FindDelayQueue() is null && Exists(address))
             await DirectSession.CreateDelayQueueAsync(Session.QueueFrontend, Session.VirtualHost);
         try
         {
@@ -92,7 +97,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         try
         {
             _publisher.Publish(
-                new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length) { IsDelayed = _isDelayed },
+                new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length) { Instructions = _instructions },
                 replyAddress: null,
                 transaction
             );
@@ -143,10 +148,25 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         }
     }
 
+    /// <summary>Reads a message's instructions. A past delivery time is dropped, unless earlier messages have waited for it.</summary>
+    private DeliveryInstructions InstructionsOf(MessageProperties properties)
+    {
+        var wallClockMs = Session.Node.Runtime.WallClockMs;
+        var requested = DeliveryInstructions.Of(properties.ToSections(), wallClockMs);
+        if (requested.DueMs <= wallClockMs && requested.DueMs != _lastDueMs)
+            return requested with { DueMs = 0 };
+        _lastDueMs = Math.Min(requested.DueMs, wallClockMs + QueueArguments.DurationMsMax);
+        return requested with { DueMs = _lastDueMs };
+    }
+
     /// <summary>Authorizes publishing to an address, and returns whether it exists.</summary>
     private bool Exists(LinkAddress address)
     {
         var (name, key) = RouteOf(address);
+
+        // A key that comes from the subject is authorized with its message.
+        if (address.RoutesBySubject)
+            return name.Length == 0 || Session.FindPublishTarget(name) is not null;
         if (name.Length == 0)
             return ReplyConsumer.TryParse(key) is not null || Session.FindDirectTarget(key) is not null;
         if (Session.FindPublishTarget(name) is not { } exchange)

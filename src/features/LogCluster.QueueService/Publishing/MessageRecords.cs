@@ -78,11 +78,19 @@ internal static class MessageRecords
     /// </summary>
     private static void AddHeaders(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
-        if (queue.IsDelayQueue)
+        if (queue.HasEnvelopes)
         {
-            var delayMs = queue.HasEnvelopes
-                ? DeliveryDelays.DelayMsOf(message.Properties, wallClockMs)
-                : DelayedExchanges.DelayMsOf(message.Properties);
+            // An absolute time and a constant lead preserve the order of messages with equal delivery times.
+            var (dueMs, id) = DeliveryDelays.InstructionsOf(message);
+            if (dueMs > 0)
+                headers.Add(RecordHeader.OfText(QueueHeaders.DeliverAt, $"{dueMs - DelayedExchanges.LeadMsMax}"));
+            if (!id.IsEmpty)
+                headers.Add(new(QueueHeaders.MessageId, id));
+            headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{Math.Max(dueMs, wallClockMs)}"));
+        }
+        else if (queue.IsDelayQueue)
+        {
+            var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
             headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
             headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
         }

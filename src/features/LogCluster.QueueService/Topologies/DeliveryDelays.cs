@@ -1,7 +1,10 @@
+using System.Security.Cryptography;
+using System.Text;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Messages;
 using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
@@ -10,12 +13,14 @@ namespace LogCluster.QueueService.Topologies;
 /// Implements the JMS delivery delay with a built-in <see cref="DelayedExchanges">delayed exchange</see> in each virtual host. The message
 /// is routed when it is sent, and waits in a <see cref="DelayEnvelope"/> that names its queues. No binding or client reaches that exchange.
 /// A queue that is restored alone gets a hidden copy of the saved delay queue, which delivers only that queue's messages.
+/// Messages with a duplicate id take the same path, because the exchange deduplicates them.
 /// </summary>
 internal static class DeliveryDelays
 {
     public const string Exchange = AmqpAclNames.DelayExchange;
 
-    private const string TimeAnnotation = "x-opt-delivery-time";
+    private const string TimeAnnotation = DeliveryInstructions.TimeAnnotation;
+    private const string IdAnnotation = "id";
     private const string EnvelopeAnnotation = "envelope";
 
     private static readonly byte[] Route = AmqpMessage.RouteOf(Exchange, "");
@@ -38,11 +43,12 @@ internal static class DeliveryDelays
             ? dueMs <= dueMsMax
             : image.IsRestoring(target.Record.Topic);
 
-    /// <summary>Returns the milliseconds from this wall-clock time to a message's delivery time; 0 if it has none or is due.</summary>
-    public static long DelayMsOf(MessageProperties properties, long wallClockMs) =>
-        properties.IsAmqp10 && properties.ToSections().Annotations[TimeAnnotation].Number is { } dueMs && dueMs > wallClockMs
-            ? Math.Min(dueMs - wallClockMs, QueueArguments.DurationMsMax)
-            : 0;
+    /// <summary>Returns the delivery time of a wrapped message, or 0, and its deduplication key, which may be empty.</summary>
+    public static (long DueMs, ReadOnlyMemory<byte> Id) InstructionsOf(AmqpMessage wrapped)
+    {
+        var annotations = wrapped.Properties.ToSections().Annotations;
+        return (annotations[TimeAnnotation].Number ?? 0, annotations[IdAnnotation].Data);
+    }
 
     /// <summary>Returns the delay queue of a virtual host, or null if it does not exist.</summary>
     public static AmqpQueue? FindQueue(string virtualHost, TopologyCache topology) =>
@@ -61,10 +67,12 @@ internal static class DeliveryDelays
     /// Builds the message head for the delay queue, with an envelope that lists the target queues. Throws <see cref="AmqpException"/> for
     /// too many targets.
     /// </summary>
-    public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue) =>
-        EnvelopeOf(message, targets, delayQueue) is { AreDeliverable: true } properties
+    public static AmqpMessage Wrap(AmqpMessage message, DeliveryInstructions instructions, List<AmqpQueue> targets, AmqpQueue delayQueue) =>
+        EnvelopeOf(message, targets, delayQueue, instructions: instructions) is { AreDeliverable: true } properties
             ? AmqpMessage.Of(Route, properties, body: [])
-            : throw AmqpException.Precondition($"a message with a delivery time has too many target queues ({targets.Count})");
+            : throw AmqpException.Precondition(
+                $"a message with a delivery time or duplicate id has too many target queues ({targets.Count})"
+            );
 
     /// <summary>Builds the whole message with which a dead letter waits in the delay queue for room in its target.</summary>
     public static AmqpMessage WrapLetter(AmqpMessage letter, AmqpQueue target, AmqpQueue delayQueue)
@@ -87,7 +95,13 @@ internal static class DeliveryDelays
     private static DelayEnvelope? EnvelopeIn(AmqpMessage waiting) =>
         VersionPrefix.Decode<DelayEnvelope>(waiting.Properties.ToSections().Annotations[EnvelopeAnnotation].Data);
 
-    private static MessageProperties EnvelopeOf(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue, int headBytes = 0)
+    private static MessageProperties EnvelopeOf(
+        AmqpMessage message,
+        List<AmqpQueue> targets,
+        AmqpQueue delayQueue,
+        int headBytes = 0,
+        DeliveryInstructions instructions = default
+    )
     {
         var envelope = new DelayEnvelope
         {
@@ -101,7 +115,9 @@ internal static class DeliveryDelays
                 .Describe(Descriptor.MessageAnnotations)
                 .Map()
                 .Symbol(TimeAnnotation)
-                .Value(message.Properties.ToSections().Annotations[TimeAnnotation])
+                .Number(FormatCode.Signed64, instructions.DueMs)
+                .Symbol(IdAnnotation)
+                .Text(instructions.DuplicateId is { } id ? DeduplicationKeyOf(message, targets[0], id) : null)
                 .Symbol(EnvelopeAnnotation)
                 .Binary(VersionPrefix.Encode(envelope))
                 .End()
@@ -138,6 +154,12 @@ internal static class DeliveryDelays
     /// <summary>Returns the restored queue that a copy of a delay queue serves; null if it was deleted.</summary>
     public static AmqpQueue? TargetOf(QueueRecord delayQueue, Func<string, AmqpQueue?> findQueue) =>
         delayQueue.Copy is { } copy && findQueue(copy.Queue) is { } queue && IsCopyFor(delayQueue, queue.Record) ? queue : null;
+
+    /// <summary>Limits a duplicate id to its address. A queue that is created again does not inherit the ids of its predecessor.</summary>
+    private static string DeduplicationKeyOf(AmqpMessage message, AmqpQueue target, string id) =>
+        Convert.ToBase64String(
+            SHA256.HashData([.. message.Route, .. Encoding.UTF8.GetBytes(message.Exchange.Length == 0 ? $"{target.Id}{id}" : id)])
+        );
 
     private static AmqpQueue? Resolve(
         DelayEnvelope envelope,

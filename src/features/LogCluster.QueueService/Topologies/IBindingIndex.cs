@@ -53,6 +53,8 @@ internal sealed class KeyIndex(ImmutableSetsByKey<string, AmqpBinding> byKey, bo
 /// <summary>The binding index for topic exchanges.</summary>
 internal sealed class TopicBindings(PatternTree<AmqpBinding> tree) : IBindingIndex
 {
+    public IEnumerable<AmqpBinding> Find(string key) => tree.Find(key);
+
     public IBindingIndex With(AmqpBinding binding) => new TopicBindings(tree.With(binding.Record.Key, binding));
 
     public IBindingIndex Without(AmqpBinding binding) => new TopicBindings(tree.Without(binding.Record.Key, binding));

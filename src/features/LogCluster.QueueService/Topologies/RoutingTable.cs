@@ -65,6 +65,12 @@ internal sealed record RoutingTable
 
     public RoutingTable Without(AmqpBinding binding) => Change(binding.Record.Source, index => index.Without(binding));
 
+    /// <summary>Returns whether anything is bound to amq.topic with exactly this key. Matching wildcards do not count.</summary>
+    public bool HasExactSubscription(string virtualHost, string topic) =>
+        ByName.GetValueOrDefault((virtualHost, Subscription.Exchange, false)) is { } exchange
+        && RoutesFrom[exchange.Id].Index is TopicBindings index
+        && index.Find(topic).Any(binding => ById.ContainsKey(binding.Record.Target));
+
     /// <summary>
     /// Routes a message and adds each target queue once. Each exchange is visited once, so cycles terminate. If the work limit is exceeded,
     /// no queue is added.

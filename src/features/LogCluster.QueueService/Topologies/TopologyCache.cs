@@ -186,6 +186,9 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             return _state.FindBinding(like);
     }
 
+    /// <inheritdoc cref="RoutingTable.HasExactSubscription"/>
+    public bool HasExactSubscription(string virtualHost, string topic) => _state.Routes.HasExactSubscription(virtualHost, topic);
+
     /// <inheritdoc cref="RoutingTable.Route"/>
     public Destination? Route(
         AmqpExchange exchange,

@@ -16,7 +16,16 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
 
     private MessageSections? _sections;
     private Dictionary<string, TypedValue>? _index;
+    private Dictionary<string, TypedValue>? _annotations;
     private int _searchCount;
+
+    /// <summary>Returns an Artemis identifier in a selector that has no equivalent here, or null.</summary>
+    public static string? FindUnsupported(string selector)
+    {
+        var outsideLiterals = string.Join(' ', selector.Split('\'').Where((_, index) => index % 2 == 0));
+        var words = string.Concat(outsideLiterals.Select(letter => char.IsLetterOrDigit(letter) || letter is '_' or '$' ? letter : ' '));
+        return Array.Find(words.Split(' '), word => word is "AMQSize" or "AMQAddress");
+    }
 
     protected override object? Read(string identifier)
     {
@@ -25,31 +34,39 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
         return identifier switch
         {
             "JMSDeliveryMode" => message.IsDurable ? "PERSISTENT" : "NON_PERSISTENT",
-            "JMSPriority" => Math.Min(9L, message.Priority ?? DefaultPriority),
-            "JMSMessageID" => IdOf(message[PropertyField.MessageId]) switch
+            "AMQDurable" => message.IsDurable ? "DURABLE" : "NON_DURABLE",
+            "JMSPriority" or "AMQPriority" => Math.Min(9L, message.Priority ?? DefaultPriority),
+            "JMSMessageID" or "AMQUserID" => IdOf(message[PropertyField.MessageId]) switch
             {
                 { } id when !id.StartsWith("ID:", StringComparison.Ordinal) => $"ID:AMQP_NO_PREFIX:{id}",
                 var id => id,
             },
             CorrelationIdName => IdOf(message[PropertyField.CorrelationId]),
-            "JMSTimestamp" => message[PropertyField.CreationTime].Number ?? 0,
-            "JMSExpiration" => message[PropertyField.AbsoluteExpiryTime].Number ?? 0,
+            "JMSTimestamp" or "AMQTimestamp" => message[PropertyField.CreationTime].Number ?? 0,
+            "JMSExpiration" or "AMQExpiration" => message[PropertyField.AbsoluteExpiryTime].Number ?? 0,
             "JMSType" => message[PropertyField.Subject].Text,
-            "JMSXGroupID" => message[PropertyField.GroupId].Text,
+            "JMSXGroupID" or "AMQGroupID" => message[PropertyField.GroupId].Text,
             "JMSXGroupSeq" => message[PropertyField.GroupSequence].Number,
             "JMSXUserID" => message.UserId,
+            ['m', '.', 'x', '-', ..] => ValueOf(FindAnnotation(message, identifier[2..])),
             _ => ValueOf(Find(message, identifier)),
         };
     }
+
+    private TypedValue FindAnnotation(MessageSections message, string name) =>
+        (_annotations ??= IndexOf(message.Annotations)).GetValueOrDefault(name);
+
+    private static Dictionary<string, TypedValue> IndexOf(TypedValue map) =>
+        map
+            .Entries.Where(entry => entry.Key.IsText)
+            .DistinctBy(entry => entry.Key.Text, StringComparer.Ordinal)
+            .ToDictionary(entry => entry.Key.Text!, entry => entry.Value, StringComparer.Ordinal);
 
     private TypedValue Find(MessageSections message, string name)
     {
         if (_index is null && ++_searchCount <= SearchesMax && Ascii.IsValid(name))
             return message.ApplicationProperties[name];
-        _index ??= message
-            .ApplicationProperties.Entries.Where(entry => entry.Key.IsText)
-            .DistinctBy(entry => entry.Key.Text, StringComparer.Ordinal)
-            .ToDictionary(entry => entry.Key.Text!, entry => entry.Value, StringComparer.Ordinal);
+        _index ??= IndexOf(message.ApplicationProperties);
         return _index.GetValueOrDefault(name);
     }
 

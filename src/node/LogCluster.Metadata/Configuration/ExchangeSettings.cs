@@ -9,6 +9,9 @@ public sealed class ExchangeSettings
     public const string TypeKey = "exchange.type";
     public const string BindingsKey = "exchange.bindings";
 
+    /// <summary>The deduplication window of an AMQP delay queue. It covers the retries of a sender after a long outage.</summary>
+    private const long AmqpDeduplicationWindowMs = TimeSpan.MillisecondsPerDay;
+
     private readonly TopicConfigs _topic;
 
     private ExchangeSettings(TopicConfigs topic)
@@ -17,7 +20,8 @@ public sealed class ExchangeSettings
         Type = Enum.Parse<ExchangeType>(topic.ExchangeType!, ignoreCase: true);
         Bindings = [.. topic.ExchangeBindings.Select(Binding.Parse)];
         DelayMs = topic.ExchangeDelayMs;
-        DeduplicationWindowMs = topic.ExchangeDeduplicationWindowMs;
+        RequiresIds = topic.ExchangeDeduplicationWindowMs > 0;
+        DeduplicationWindowMs = string.IsNullOrEmpty(topic.AmqpQueueId) ? topic.ExchangeDeduplicationWindowMs : AmqpDeduplicationWindowMs;
         IdHeader = topic.ExchangeIdHeader!;
         AlternateTopic = Optional(topic.ExchangeAlternateTopic);
         DeadLetterTopic = Optional(topic.ExchangeDeadletterTopic);
@@ -47,6 +51,9 @@ public sealed class ExchangeSettings
 
     /// <summary>How long the exchange drops further messages with the same id; 0 turns that off.</summary>
     public long DeduplicationWindowMs { get; }
+
+    /// <summary>Whether every message must have an id. An AMQP delay queue deduplicates only the messages that have one.</summary>
+    public bool RequiresIds { get; }
 
     /// <summary>The name of the header that has the id of a message.</summary>
     public string IdHeader { get; }

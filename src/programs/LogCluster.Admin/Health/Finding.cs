@@ -32,6 +32,7 @@ public abstract record Finding
                 or BackupWithoutKey
                 or RestoreIncomplete
                 or RestoreUnreleased
+                or QueueNameShadowed
                 or SubscriberSlow
                 or SubscriptionUnbound
                 or SubscriptionAbandoned;
@@ -213,6 +214,9 @@ public abstract record Finding
 
     /// <summary>An AMQP binding, alternate exchange, dead-letter route or policy no longer works.</summary>
     public sealed record RouteStopped(string Description) : Finding;
+
+    /// <summary>AMQP 1.0 links interpret the name of a queue as another address, and reach the queue only through /queues/.</summary>
+    public sealed record QueueNameShadowed(string Queue, string Vhost) : Finding;
 
     /// <summary>The temporary queue of a subscriber is full, and blocks the publishers of its topic.</summary>
     public sealed record SubscriberSlow(SubscriptionRow Subscription, string Queue, string Vhost) : Finding;

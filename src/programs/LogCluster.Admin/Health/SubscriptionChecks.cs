@@ -1,10 +1,11 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Nodes;
+using LogCluster.Rules;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of JMS subscriptions that miss messages, block their publishers or fill a disk.</summary>
+/// <summary>Warns of JMS subscriptions that miss messages, block their publishers or fill a disk, and of shadowed queue names.</summary>
 internal static class SubscriptionChecks
 {
     private const long AbandonedBytesMax = 1_000_000_000;
@@ -20,6 +21,8 @@ internal static class SubscriptionChecks
             .ToLookup(log => log.Partition.Topic, log => log.Bytes, StringComparer.Ordinal);
         foreach (var queue in queues)
         {
+            if (IsShadowed(queue))
+                yield return new Finding.QueueNameShadowed(queue.Name, queue.Vhost);
             if (queue is { IsUnbound: true, Subscription: { } unbound })
                 yield return new Finding.SubscriptionUnbound(unbound, queue.Name, queue.Vhost);
             if (queue is { IsFull: true, Subscription: { } slow })
@@ -31,4 +34,12 @@ internal static class SubscriptionChecks
 
     private static bool IsUnattended(AmqpQueueRow queue) =>
         queue is { Subscription.IsDurable: true, Figures: { Consumers: 0, Ready: > 0 } };
+
+    /// <summary>Commas and wildcards count only in auto-created queues, because AMQP 0-9-1 frameworks often declare such names.</summary>
+    private static bool IsShadowed(AmqpQueueRow queue) =>
+        AddressSyntax.IsStructured(queue.Name)
+        || (
+            queue.Arguments.Contains("x-auto-created=true", StringComparer.Ordinal)
+            && AddressSyntax.FindUnsupported(queue.Name, isQueue: true) is not null
+        );
 }
