@@ -185,6 +185,23 @@ public sealed class CursorTests
         });
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_browser_gets_settled_copies_only_on_request(bool isPreSettled) =>
+        Amqp10Nodes.Run(
+            async (_, client, channel) =>
+            {
+                var browser = await client.AttachAsync(JmsSource("jobs", copies: true), isPreSettled);
+                await channel.FillAsync("jobs", "tea");
+                browser.Grant(1);
+                var copy = await browser.NextAsync();
+                browser.Settle(copy, Descriptor.Accepted);
+                await browser.DetachAsync();
+                Assert.Equal((isPreSettled, 1), (copy.IsSettled, await channel.CountAsync("jobs")));
+            }
+        );
+
     private static TypedValue With(PropertyField field, string value) =>
         Composite(Descriptor.Properties, [.. new object?[(int)field], value]);
 

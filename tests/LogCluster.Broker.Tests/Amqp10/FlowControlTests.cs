@@ -170,4 +170,19 @@ public sealed class FlowControlTests
                 );
             }
         );
+
+    [Theory]
+    [InlineData("10000", 20, true)]
+    [InlineData("600000", 170, false)]
+    [InlineData("0", 170, false)]
+    public void A_silent_client_is_closed_after_the_configured_idle_timeout(string timeoutMs, int silentSeconds, bool isClosed) =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                client.AnswersHeartbeats = false;
+                await broker.Delay(TimeSpan.FromSeconds(silentSeconds));
+                Assert.Equal(isClosed, client.End is not null);
+            },
+            ("amqp.idle.timeout.ms", timeoutMs)
+        );
 }

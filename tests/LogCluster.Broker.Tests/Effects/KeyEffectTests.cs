@@ -128,6 +128,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Amqp10/AddressTests.cs", ["amqp.auto.create.queues.enable"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpKeyTests.cs", ["amqp.server.product", "amqp.server.version"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpAdministrationTests.cs", ["amqp.queue.id"]),
+        ("LogCluster.Broker.Tests/Amqp10/FlowControlTests.cs", ["amqp.idle.timeout.ms"]),
         ("LogCluster.Server.Tests/Authentication/SaslTests.cs", ["connections.max.reauth.ms"]),
         ("LogCluster.Server.Tests/Authentication/JaasFileTests.cs", ["logcluster.sasl.jaas.file"]),
         ("LogCluster.Server.Tests/Authentication/NeighbourTests.cs", ["logcluster.ssl.nodes.share.key"]),

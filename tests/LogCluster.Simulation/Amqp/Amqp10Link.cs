@@ -134,7 +134,7 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
                 if (performative[5].Flag == true)
                     break;
                 _deliveryCount++;
-                Deliveries.Enqueue(new((uint)performative[1].Number!.Value, [.. _partial]));
+                Deliveries.Enqueue(new((uint)performative[1].Number!.Value, [.. _partial]) { IsSettled = performative[4].Flag == true });
                 _partial.Clear();
                 break;
             default:
@@ -147,6 +147,8 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
 /// <summary>A received AMQP 1.0 message.</summary>
 internal sealed record Amqp10Delivery(uint Id, byte[] Bytes)
 {
+    public bool IsSettled { get; init; }
+
     public MessageSections Sections => MessageSections.Split(Bytes).Sections;
 
     public string Body => Encoding.UTF8.GetString(MessageSections.Split(Bytes).Body.Span);

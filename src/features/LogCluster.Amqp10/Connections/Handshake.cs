@@ -15,10 +15,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
 {
     private const string VirtualHostPrefix = "vhost:";
 
-    /// <summary>
-    /// The advertised idle timeout. The broker enforces four times this value, which matches the default for AMQP 0-9-1 connections.
-    /// </summary>
-    private const int IdleTimeoutMs = 30_000;
+    private const int HeartbeatMsMax = 60_000;
     private const int IdleTimeoutMsMin = 100;
 
     /// <summary>The next expected performative; <see cref="Descriptor.None"/> if a protocol header is expected.</summary>
@@ -47,7 +44,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             containerId: login.NodeName,
             frameBytesMax: Amqp10Framing.FrameBytesMax,
             channelMax: ConnectionParameters.ChannelsMaxOffered,
-            idleTimeoutMs: IdleTimeoutMs,
+            idleTimeoutMs: (uint)AdvertisedTimeoutMsOf(login),
             offeredCapabilities: ["LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", "SHARED-SUBS", Open.SoleConnection],
             properties: hasFailed ? properties.Append(Field.Of("amqp:connection-establishment-failed", true)) : properties
         );
@@ -69,6 +66,10 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             throw new InvalidFrameException(e.ReplyText);
         }
     }
+
+    /// <summary>Returns a quarter of the enforced idle timeout, so that late heartbeats are harmless; 0 for no timeout.</summary>
+    private static int AdvertisedTimeoutMsOf(ClientLogin login) =>
+        login.IdleTimeoutMs == 0 ? 0 : Math.Max(IdleTimeoutMsMin, login.IdleTimeoutMs / 4);
 
     private TypedValue Expect(ReadOnlyMemory<byte> frame, FrameType type) =>
         Amqp10Framing.Open(frame, type).Performative is var found && found.Descriptor == _expected
@@ -128,8 +129,8 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             ClientProperties = _clientProperties,
             ClientId = open.ContainerId,
             IsClientIdUnique = open.DesiredCapabilities.Contains(Open.SoleConnection),
-            HeartbeatMs = open.IdleTimeoutMs is > 0 and < 2 * IdleTimeoutMs ? (int)open.IdleTimeoutMs : 2 * IdleTimeoutMs,
-            IdleTimeoutMs = 4 * IdleTimeoutMs,
+            HeartbeatMs = (int)new[] { open.IdleTimeoutMs, 2L * AdvertisedTimeoutMsOf(login), HeartbeatMsMax }.Where(ms => ms > 0).Min(),
+            IdleTimeoutMs = 4 * AdvertisedTimeoutMsOf(login),
         };
         return new(login, parameters);
     }

@@ -45,14 +45,20 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
         var footer = DeliveryEncoder.WritePrefix(new(prefix), message, history);
         var payload = new Payload(prefix.WrittenMemory, message.Body, footer);
         if (payload.Length <= Request.MessageBytesMax)
-            Send(Request.IsPreSettled || _consumer.Browses ? null : tag, payload);
+            Send(Request.IsPreSettled ? null : tag, payload);
         else
             Fail(Errors.Of("amqp:link:message-size-exceeded", $"a message of {payload.Length} bytes exceeds the link's max-message-size"));
     }
 
     public void OnCancelled() => Fail(Errors.Deleted(Address));
 
-    public override void OnSent(uint id, ulong tag) => Session.Unsettled.Add(id, this, tag);
+    public override void OnSent(uint id, ulong tag)
+    {
+        if (_consumer.Browses)
+            Session.Unsettled.HasCopies = true;
+        else
+            Session.Unsettled.Add(id, this, tag);
+    }
 
     /// <summary>
     /// Settles a delivery with the client's outcome (section 3.4). A missing outcome falls back to the source's default outcome, and then

@@ -12,11 +12,14 @@ internal sealed class UnsettledTransfers
     /// <summary>Whether a link has closed with unsettled deliveries.</summary>
     private bool _hasRequeued;
 
+    /// <summary>Whether a browser has received unsettled copies. They are not tracked, because their outcomes have no effect.</summary>
+    public bool HasCopies { get; set; }
+
     public static bool IsOutcome(TypedValue state) => state.Descriptor is >= Descriptor.Accepted and <= Descriptor.Modified;
 
     public void Add(uint id, ConsumeLink link, ulong tag) => _byId[id] = (link, tag);
 
-    /// <summary>Applies a disposition, and returns whether it settled a delivery. Unknown ids are ignored.</summary>
+    /// <summary>Applies a disposition, and returns whether it may have settled a delivery. Unknown ids are ignored.</summary>
     public bool Settle(Disposition disposition, ClientTransaction? transaction)
     {
         var (count, distance) = (_byId.Count, disposition.Last - disposition.First);
@@ -36,7 +39,7 @@ internal sealed class UnsettledTransfers
         // A missing delivery may have been requeued, so the sends that result from it must not commit.
         if (_hasRequeued && count - _byId.Count <= distance)
             transaction?.Fail("it acknowledges a message whose link was closed");
-        return _byId.Count < count;
+        return _byId.Count < count || HasCopies;
     }
 
     public void Forget(ConsumeLink link)

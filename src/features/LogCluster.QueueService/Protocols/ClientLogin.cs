@@ -30,6 +30,7 @@ public sealed class ClientLogin
     internal ClientLogin(Connection connection, AmqpContext node, Func<Task<QueueFrontend?>> openFrontend)
     {
         (Connection, _node, _openFrontend) = (connection, node, openFrontend);
+        IdleTimeoutMs = node.Config.AmqpIdleTimeoutMs;
         _deadline = node.Time.CreateTimer(_ => connection.Dispose(), null, node.Config.LoginTimeout, Timeout.InfiniteTimeSpan);
     }
 
@@ -50,6 +51,9 @@ public sealed class ClientLogin
             Field.Of("product", _node.Config.AmqpServerProduct!),
             Field.Of("version", _node.Config.AmqpServerVersion!),
         ];
+
+    /// <summary>The value of <c>amqp.idle.timeout.ms</c> when the client connected; 0 for no timeout.</summary>
+    public int IdleTimeoutMs { get; }
 
     public string NodeName => NameOf(_node.Self);
 

@@ -27,7 +27,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     private readonly ClientIdClaim? _clientId;
     private long _heartbeatAtMs = long.MaxValue;
     private long _disconnectAtMs = long.MaxValue;
-    private int _silentMs;
+    private long _silentMs;
     private bool _hasHeard;
     private bool _isBlocked;
     private bool _isCleanedUp;
@@ -329,8 +329,13 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         _silentMs = Interlocked.Exchange(ref _hasHeard, false) || Inbound.WaitingSinceMs != long.MaxValue ? 0 : _silentMs + intervalMs;
         if (Parameters.IdleTimeoutMs is { } timeoutMs)
         {
-            if (_silentMs >= timeoutMs)
-                Close(new(ReplyCode.ResourceError, $"the idle timeout has expired: the client sent no frame for {timeoutMs} ms"));
+            if (timeoutMs > 0 && _silentMs >= timeoutMs)
+                Close(
+                    new(
+                        ReplyCode.ResourceError,
+                        $"the idle timeout has expired: the client sent no frame for {timeoutMs} ms (amqp.idle.timeout.ms)"
+                    )
+                );
         }
         else if (_silentMs >= 2 * Parameters.HeartbeatMs)
         {
@@ -399,6 +404,6 @@ public sealed record ConnectionParameters(string Protocol, int FrameBytesMax)
     /// <summary>The interval in which the client expects a frame; 0 without heartbeats.</summary>
     public int HeartbeatMs { get; init; }
 
-    /// <summary>The silence after which the client gets an error; null to drop the socket after two heartbeat intervals.</summary>
+    /// <summary>The silence that causes an error; 0 for no limit, and null to drop the socket after two heartbeat intervals.</summary>
     public int? IdleTimeoutMs { get; init; }
 }
