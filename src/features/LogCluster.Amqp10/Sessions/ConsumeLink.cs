@@ -19,7 +19,11 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
     private Subscription? _subscription;
 
     public ConsumeLink(Session session, Attach attach)
-        : base(session, attach) => _consumer = new(session.Connection, this);
+        : base(session, attach) =>
+        _consumer = new(session.Connection, this)
+        {
+            ReleasesPrefetch = attach.Source.Value.IsNull || attach.Source.Kind != AddressKind.Unspecified,
+        };
 
     public override LinkConsumer Endpoint => _consumer;
 

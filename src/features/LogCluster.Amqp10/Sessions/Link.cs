@@ -97,8 +97,11 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     public void Close(bool isOrderly)
     {
-        if (_closing.TrySetResult())
-            IsOrderly = isOrderly;
+        if (!_closing.TrySetResult())
+            return;
+        IsOrderly = isOrderly;
+        if (!isOrderly)
+            (Endpoint as LinkConsumer)?.OnLost();
     }
 
     public void OnDetach(Detach detach)

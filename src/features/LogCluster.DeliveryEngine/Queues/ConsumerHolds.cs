@@ -52,7 +52,7 @@ public sealed class ConsumerHolds
 
     /// <summary>Returns a record's number of failed deliveries. A former leader's unclaimed delivery counts as failed.</summary>
     public int FailureCountOf(OpenRecord record) =>
-        Math.Max((int)record.DeliveryCount, IsRedelivery(record) && !record.WasReturned ? 1 : 0);
+        Math.Max((int)record.DeliveryCount, record.LossCount > 0 || (IsRedelivery(record) && !record.WasReturned) ? 1 : 0);
 
     /// <summary>Reserves a record for delivery. Returns false if the driver must first store the <see cref="DeliveryMarks"/>.</summary>
     public bool TryReserve(OpenRecord record)
@@ -148,6 +148,8 @@ public sealed class ConsumerHolds
         // An early record has no known priority, and lies below the inherited marks anyway.
         if (outcome != Settlement.Unseen && !_window.IsEarly(record))
             _window.Marks?.OnSeen(record);
+        if (outcome.IsLoss())
+            record.LossCount = byte.CreateSaturating(record.LossCount + 1);
         switch (outcome)
         {
             case Settlement.Accepted:
@@ -159,13 +161,13 @@ public sealed class ConsumerHolds
             case Settlement.Rejected or Settlement.Undeliverable:
                 _window.BeginArchiving(record, DeathReason.Rejected);
                 break;
-            case Settlement.Requeued:
+            case Settlement.Requeued or Settlement.Abandoned:
                 // Unless the queue needs it, the count stays at one, or Kafka would archive the record after a rollback.
                 if (record.DeliveryCount == 0 || _window.Settings.CountsRequeues)
                     record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
                 _window.Retry(record);
                 break;
-            case Settlement.Returned:
+            case Settlement.Returned or Settlement.Interrupted:
                 record.WasReturned = true;
                 _window.Offer(record, _window.Settings.RetryDelay?.MsAfter(record.DeliveryCount, hasFailed: false) ?? 0);
                 break;

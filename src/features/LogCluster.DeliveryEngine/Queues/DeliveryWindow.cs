@@ -364,7 +364,7 @@ public sealed class DeliveryWindow
         while (
             _backlog is OffsetBacklog
             && (_available.First is not null || _open.Count > keptCount)
-            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
+            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked, LossCount: 0 } last
             && last != _available.First
         )
         {

@@ -27,6 +27,9 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>The number of failed delivery attempts, plus the current attempt while a member holds the record.</summary>
     public short DeliveryCount { get; internal set; }
 
+    /// <summary>The number of consumers that were lost while they held the record. It is not stored.</summary>
+    public byte LossCount { get; internal set; }
+
     /// <summary>The member lock or consumer that holds the record; null unless the record is acquired.</summary>
     public Holder? Holder { get; internal set; }
 

@@ -20,11 +20,20 @@ public enum Settlement : sbyte
 
     /// <summary>The record counts as expired if its own TTL has passed, and otherwise as rejected.</summary>
     Undeliverable,
+
+    /// <summary>The record was the oldest unsettled delivery of a lost consumer. It is requeued, and counts a failed attempt.</summary>
+    Abandoned,
+
+    /// <summary>The record was any other delivery of a lost consumer. It is requeued as a redelivery, without using an attempt.</summary>
+    Interrupted,
 }
 
 /// <summary>Extension methods that classify a <see cref="Settlement"/>.</summary>
 public static class Settlements
 {
     /// <summary>Returns whether the outcome requeues a record that a client has received.</summary>
-    public static bool IsRequeue(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Returned;
+    public static bool IsRequeue(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Returned || outcome.IsLoss();
+
+    /// <summary>Returns whether the outcome requeues a record that may have crashed its consumer.</summary>
+    public static bool IsLoss(this Settlement outcome) => outcome is Settlement.Abandoned or Settlement.Interrupted;
 }

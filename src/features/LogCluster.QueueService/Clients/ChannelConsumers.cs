@@ -208,6 +208,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             outcome = Settlement.Requeued;
         if (outcome == Settlement.Rejected && delivery.LeaderSession.Options.KeepsRejected)
             outcome = Settlement.Requeued;
+        if (outcome == Settlement.Requeued)
+            outcome = delivery.Failure;
         Unsettled.Remove(delivery);
         delivery.LeaderSession.Settle(delivery.Offset, delivery.LeaderEpoch, outcome, annotations);
         if (delivery.Consumer is not { } consumer)

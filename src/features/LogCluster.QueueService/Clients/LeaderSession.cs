@@ -128,7 +128,8 @@ internal sealed class LeaderSession : ILinkReceiver
                 {
                     Offset = offset,
                     LeaderEpoch = leaderEpoch,
-                    Outcome = (sbyte)outcome,
+                    Outcome = (sbyte)(outcome.IsLoss() ? Settlement.Requeued : outcome),
+                    Loss = outcome.IsLoss() ? (sbyte)outcome : default,
                     Annotations = annotations,
                 }
             );
@@ -336,6 +337,7 @@ internal sealed class LeaderSession : ILinkReceiver
                     .Select(held => new QueueUpdate.HeldMessage { Offset = held.Offset, LeaderEpoch = held.LeaderEpoch }),
             ],
             IsForced = _session.IsForced,
+            IsLink = _channel.Credit is not null,
             Groups = _groups?.Describe() ?? [],
         };
         if (_session.Node.Failpoints.RepeatsSettlements)

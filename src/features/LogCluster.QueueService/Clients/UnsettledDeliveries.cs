@@ -70,6 +70,9 @@ internal sealed record UnsettledDelivery(ulong Tag, LeaderSession LeaderSession,
     /// <summary>The settlement to apply if the open transaction commits.</summary>
     public Settlement? Pending { get; set; }
 
+    /// <summary>The settlement to apply if the delivery fails.</summary>
+    public Settlement Failure { get; set; } = Settlement.Requeued;
+
     /// <summary>Whether an earlier delivery of the message has failed.</summary>
     public bool HasFailedBefore { get; init; }
 

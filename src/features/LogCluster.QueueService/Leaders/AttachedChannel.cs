@@ -13,6 +13,12 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 
     public int Epoch { get; set; }
 
+    /// <summary>Whether the channel is an AMQP 1.0 link, to which <see cref="SuspectIsolation"/> applies.</summary>
+    public bool IsLink { get; set; }
+
+    /// <summary>Whether the channel gets no messages, because it is processing a suspect.</summary>
+    public bool IsPaused { get; set; }
+
     /// <summary>The serial number up to which all of the channel's updates have been applied.</summary>
     public long Serial { get; set; }
 
@@ -64,7 +70,7 @@ internal sealed class QueueConsumer(QueueUpdate.ConsumerState state, AttachedCha
     /// <summary>The number of prefetch slots without a sent or reserved message. It may be negative.</summary>
     public long FreeSlotCount => Search is not null ? 0 : ReservedMax - Sent.Count - (Reserved?.Count ?? 0);
 
-    public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
+    public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes && !channel.IsPaused;
 
     /// <summary>The consumer's node in the round-robin list.</summary>
     public LinkedListNode<QueueConsumer> Turn => field ??= new(this);

@@ -28,6 +28,7 @@ internal sealed class CursorConsumers
 
     private readonly DeliveryWindow _window;
     private readonly ConsumerScheduler _turns;
+    private readonly SuspectIsolation _suspects;
     private readonly AmqpFailpoints _failpoints;
     private readonly BacklogScanner _scanner;
     private readonly MemoryCharge _memory;
@@ -35,9 +36,9 @@ internal sealed class CursorConsumers
     private MessageGroups? _groups;
     private long _deliveryCount;
 
-    public CursorConsumers(DeliveryWindow window, IQueueStore store, ConsumerScheduler turns, AmqpContext node)
+    public CursorConsumers(DeliveryWindow window, IQueueStore store, ConsumerScheduler turns, SuspectIsolation suspects, AmqpContext node)
     {
-        (_window, _turns, _failpoints) = (window, turns, node.Failpoints);
+        (_window, _turns, _suspects, _failpoints) = (window, turns, suspects, node.Failpoints);
         _memory = new(node.Budgets.Queues.ShareOf(window.Settings.Payer));
         _scanner = new(window, store, _memory.Budget, node);
     }
@@ -197,6 +198,7 @@ internal sealed class CursorConsumers
         var delivery = PendingDelivery.Of(search.Cursor.Select(), consumer.Channel, consumer, _window);
         search.Cursor.Skip();
         _window.Consumers.Deliver(delivery.Record, consumer.Channel);
+        _suspects.OnDelivered(delivery.Record, consumer.Channel);
         if (match.Facts.GroupHash != 0)
             _groups!.Assign(match.Facts.GroupHash, consumer.Channel.Id, match.Offset);
         return delivery;

@@ -37,13 +37,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private static int DeliveryTurnBytes => Knob.Of(512 << 10);
 
-    /// <summary>The target report size, which keeps encoded reports off the large object heap.</summary>
-    private static int ReportBytes => Knob.Of(48 << 10);
-
     private readonly ConsumerScheduler _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
     private readonly Dictionary<Uuid, AttachedChannel> _channels = [];
     private readonly Dictionary<AttachedChannel, long> _graceEndsMs = [];
-    private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
     private readonly List<QueueConsumer> _withReserved = [];
 
     /// <summary>The deliveries assigned by the window whose message content has not been read yet.</summary>
@@ -70,6 +66,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Whether the last dispatch had credit for a message whose delivery mark was not stored yet.</summary>
     public bool WaitsForMark { get; private set; }
 
+    public ChannelReports Reports { get; } = new(store);
+
     public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
 
     /// <summary>The channels with settlements that no state write includes yet.</summary>
@@ -77,6 +75,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     /// <summary>A predicate that tests whether a node hosts one of the channels.</summary>
     public Func<NodeId, bool> HasChannelOn => field ??= peer => _channels.Values.Any(channel => channel.Node == peer);
+
+    private SuspectIsolation Suspects => field ??= new(_turns, node);
 
     /// <summary>Applies a channel's update. Returns false if its epoch is stale.</summary>
     public bool TryUpdate(NodeId from, QueueUpdate update)
@@ -89,7 +89,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
         else if (update.Epoch != channel?.Epoch)
         {
-            ReportTo(new(update.LeaderSession, from) { Epoch = update.Epoch }).IsLost = true;
+            Reports.To(new(update.LeaderSession, from) { Epoch = update.Epoch }).IsLost = true;
             return false;
         }
 
@@ -104,7 +104,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             }
 
             var outcomes = update.Settled.Where(one => channel.IsNew(one) && store.IsSame(one.Offset, one.LeaderEpoch));
-            Settle(channel, outcomes.Select(one => (one.Offset, (Settlement)one.Outcome)));
+            Settle(channel, outcomes.Select(one => (one.Offset, (Settlement)(one.Loss != 0 ? one.Loss : one.Outcome))));
             Unstored.Add(channel);
         }
 
@@ -136,7 +136,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         {
             consumer.Channel.Consumers.Remove(consumer.Id);
             Remove(consumer);
-            ReportTo(consumer.Channel).Refused.Add(consumer.Id);
+            Reports.To(consumer.Channel).Refused.Add(consumer.Id);
         }
     }
 
@@ -202,7 +202,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         var hasChosen = _unread.Count > 0;
         // The count must be in the report that has the message.
         channel.Open = default;
-        var report = ReportTo(channel);
+        var report = Reports.To(channel);
         ReadAndReport();
         if (hasChosen && report.Deliveries.Count == 0 && node.MonotonicMs >= _rereadAtMs)
             return GetOutcome.MustReadOn;
@@ -228,7 +228,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return facts;
     }
 
-    public void OnStored(AttachedChannel channel, long serial) => ReportTo(channel).StoredSerial = serial;
+    public void OnStored(AttachedChannel channel, long serial) => Reports.To(channel).StoredSerial = serial;
 
     /// <inheritdoc cref="ILinkReceiver.OnBreak"/>
     public void OnBreak(NodeId peer, bool isGone)
@@ -254,7 +254,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Returns the monotonic time of the next timer-driven work.</summary>
     public long NextDueMs() =>
         Math.Min(
-            Math.Min(IfAhead(_rereadAtMs), IfAhead(_downloadDeadlineMs)),
+            Math.Min(Suspects.DueMs, Math.Min(IfAhead(_rereadAtMs), IfAhead(_downloadDeadlineMs))),
             Math.Min(
                 _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue,
                 _withReserved.Count > 0 ? node.MonotonicMs + ReservationCheckMs : long.MaxValue
@@ -268,26 +268,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         foreach (var channel in _channels.Values)
         {
             channel.Open = default;
-            ReportTo(channel).IsLost = true;
+            Reports.To(channel).IsLost = true;
         }
-    }
-
-    public void SendReports(NodeLinks links)
-    {
-        foreach (var (channel, report) in _reports)
-        {
-            channel.Open = default;
-            links.Send(channel.Node, report);
-        }
-
-        _reports.Clear();
-    }
-
-    /// <summary>Sends the pending delivery reports early if the newest report has reached its size limit.</summary>
-    public void SendLargeReports(NodeLinks links)
-    {
-        if (_reports is [.., var (channel, report)] && channel.Open.Report != report)
-            SendReports(links);
     }
 
     private void TrackRoom(QueueConsumer consumer)
@@ -346,7 +328,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.LeaderSessionState state)
     {
         var claimedGroups = channel.Epoch == 0 ? state.Groups : [];
-        channel.Epoch = update.Epoch;
+        (channel.Epoch, channel.IsLink) = (update.Epoch, state.IsLink);
         channel.Open = default;
         var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
         var lost = channel.Unacknowledged.Except(held.Concat(update.Settled.Where(channel.IsNew).Select(one => one.Offset))).ToList();
@@ -373,7 +355,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
 
         // Even an empty report confirms the epoch.
-        var report = ReportTo(channel);
+        var report = Reports.To(channel);
         foreach (var listed in state.Consumers)
         {
             if (channel.Consumers.TryGetValue(listed.Id, out var consumer))
@@ -393,7 +375,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
 
         if (claimedGroups.Count > 0 || state.Consumers.Exists(listed => listed.Browses || listed.Selector.Length > 0))
-            _cursors ??= store.Drive(window => new CursorConsumers(window, store, _turns, node));
+            _cursors ??= store.Drive(window => new CursorConsumers(window, store, _turns, Suspects, node));
         WithCursors(cursors => cursors.Attach(channel, claimedGroups));
     }
 
@@ -407,11 +389,14 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         foreach (var consumer in channel.Consumers.Values)
             Remove(consumer);
         channel.Consumers.Clear();
-        var outcome = node.Failpoints.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
-        Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
+        var (oldest, others) =
+            !node.Failpoints.RequeuesForLostNodes ? (Settlement.Accepted, Settlement.Accepted)
+            : channel.IsLink ? (Settlement.Abandoned, Settlement.Interrupted)
+            : (Settlement.Requeued, Settlement.Requeued);
+        Settle(channel, [.. channel.Unacknowledged.Order().Select((offset, index) => (offset, index == 0 ? oldest : others))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
         WithCursors(cursors => cursors.ReleaseGroups(channel));
-        ReportTo(channel).IsLost = true;
+        Reports.To(channel).IsLost = true;
     }
 
     /// <summary>Assigns the next messages to consumers, round-robin. Returns true if the log has more for them.</summary>
@@ -419,6 +404,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         WaitsForMark = false;
         FollowDownload();
+        Suspects.Resume();
         window.Consumers.Exist = ConsumerCount > 0;
         window.Consumers.RoomSinceMs = _roomSinceMs;
         for (var i = 0; i < _withReserved.Count && MayDeliver(window); i++)
@@ -444,7 +430,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 break;
             if (record.Facts.GroupHash != 0)
             {
-                (_cursors ??= new(window, store, _turns, node)).UseGroups();
+                (_cursors ??= new(window, store, _turns, Suspects, node)).UseGroups();
                 return true;
             }
 
@@ -552,6 +538,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         _unread.Add(PendingDelivery.Of(record, channel, consumer, window));
         window.Consumers.Deliver(record, channel);
+        Suspects.OnDelivered(record, channel);
     }
 
     /// <summary>
@@ -588,25 +575,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         Meter.Add(QueueEvent.DeliverGet, 1);
         Meter.Add(QueueEvent.Redeliver, message.IsRedelivered ? 1 : 0);
-        var report = ReportTo(channel);
-        report.Deliveries.Add(message);
-        var bytes = channel.Open.Bytes + message.Content.Length;
-        channel.Open = bytes < ReportBytes ? (report, bytes) : default;
-    }
-
-    private QueueReport ReportTo(AttachedChannel channel)
-    {
-        if (channel.Open.Report is { } open)
-            return open;
-        var report = new QueueReport
-        {
-            LeaderSession = channel.Id,
-            Epoch = channel.Epoch,
-            LeaderEpoch = store.LeaderEpoch,
-        };
-        channel.Open = (report, 0);
-        _reports.Add((channel, report));
-        return report;
+        Reports.Add(channel, message);
     }
 }
 

@@ -157,7 +157,7 @@ internal sealed class QueueLeader
         _router.Close();
         _transactions.Close();
         _consumers.Close();
-        _consumers.SendReports(_links);
+        _consumers.Reports.Send(_links);
         _pendingRequests.ForEach(request => _links.Refuse(request));
         foreach (var command in TakeAll())
         {
@@ -250,7 +250,7 @@ internal sealed class QueueLeader
         else
             dueMs = Math.Min(dueMs, scanAtMs);
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
-        _consumers.SendReports(_links);
+        _consumers.Reports.Send(_links);
         // A busy queue must not keep the thread from all others.
         if (!_router.IsEmpty)
             await _node.GiveWayIfSlowAsync(routingAt);
@@ -359,7 +359,7 @@ internal sealed class QueueLeader
             return true;
         if (!IsOpen || !_consumers.Dispatch())
             return false;
-        _consumers.SendReports(_links);
+        _consumers.Reports.Send(_links);
         return true;
     }
 
@@ -449,7 +449,7 @@ internal sealed class QueueLeader
                 for (; outcome == GetOutcome.MustReadOn && IsOpen; outcome = _consumers.TryGet(get))
                     await Task.Yield();
                 // The messages for many requests must not gather until the end of the turn.
-                _consumers.SendLargeReports(_links);
+                _consumers.Reports.SendIfLarge(_links);
                 return outcome == GetOutcome.Answered;
             default:
                 _links.Respond(request, MeasureRoom((QueueRoom)request.Body));

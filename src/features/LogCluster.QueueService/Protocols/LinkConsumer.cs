@@ -47,6 +47,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// <summary>Whether the link receives copies, whose outcomes have no effect.</summary>
     public bool Browses { get; private set; }
 
+    /// <summary>Whether the client releases prefetched messages that its application has not seen, as JMS clients do.</summary>
+    public bool ReleasesPrefetch { get; init; }
+
     public int UnsettledCount => _consumers.Unsettled.PushedCount;
 
     /// <summary>Whether the consumer must be flushed in every turn.</summary>
@@ -148,6 +151,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     {
         Touch();
         var delivery = _consumers.Unsettled.Select(tag, multiple: false)[0];
+        if (outcome == Settlement.Returned && !ReleasesPrefetch && delivery.LeaderSession.Options.CountsReturns)
+            outcome = Settlement.Requeued;
         if (outcome == Settlement.Undeliverable)
         {
             // Qpid JMS reports this outcome for any message whose absolute expiry time has passed.
@@ -178,6 +183,16 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
             _consumers.Settle(delivery, outcome, encoded);
         else
             transaction.Add(_consumers, delivery, outcome, encoded);
+    }
+
+    /// <summary>
+    /// Records that the link is closing abnormally, which counts only against its oldest delivery (decision 0044). Call it before the
+    /// transactions of the connection roll back.
+    /// </summary>
+    public void OnLost()
+    {
+        foreach (var (index, delivery) in Session.IsForced ? [] : _consumers.Unsettled.All.Index())
+            delivery.Failure = index == 0 ? Settlement.Abandoned : Settlement.Interrupted;
     }
 
     /// <inheritdoc cref="ChannelConsumers.Flush"/>

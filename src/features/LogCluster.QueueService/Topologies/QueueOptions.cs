@@ -57,6 +57,8 @@ internal sealed class QueueOptions
         }
 
         var behavior = QueueBehavior.Of(queue);
+        CountsReturns = arguments.IsQuorum && !behavior.FollowsRabbit43;
+        var isSubscription = queue.Subscription is not null;
         Declaration =
             queue.DelayedExchange.Length > 0
                 ? DelayedExchanges.Declaration
@@ -75,11 +77,12 @@ internal sealed class QueueOptions
                     TtlMs = Limit(TtlKey),
                     // RabbitMQ limits the returns, and the first delivery is none.
                     DeliveryLimit =
-                        arguments.IsQuorum && First(DeliveryLimitKey) is not null
+                        (arguments.IsQuorum || isSubscription) && First(DeliveryLimitKey) is not null
                             ? (int)Math.Min(Limit(DeliveryLimitKey) ?? int.MaxValue, int.MaxValue - 1) + 1
                             : null,
                     DefaultDeliveryLimit =
-                        !arguments.IsQuorum ? (behavior.FollowsRabbit43 ? int.MaxValue : null)
+                        isSubscription ? AutoCreatedQueues.DeliveryLimit
+                        : !arguments.IsQuorum ? (behavior.FollowsRabbit43 ? int.MaxValue : null)
                         : arguments.IsAutoCreated ? AutoCreatedQueues.DeliveryLimit
                         : DefaultDeliveryLimit + 1,
                     Length =
@@ -159,6 +162,9 @@ internal sealed class QueueOptions
 
     /// <summary>Whether rejected messages are requeued, because this is the dead-letter queue of an auto-created queue.</summary>
     public bool KeepsRejected { get; }
+
+    /// <summary>Whether a requeue without a failure counts towards the delivery limit, as in RabbitMQ before 4.3.</summary>
+    public bool CountsReturns { get; }
 
     /// <summary>Returns the length limit that a policy sets, or null.</summary>
     public static LengthLimit? LengthLimitOf(AmqpPolicy? policy) =>
