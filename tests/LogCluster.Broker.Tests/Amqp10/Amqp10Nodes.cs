@@ -60,13 +60,23 @@ internal static class Amqp10Nodes
         );
 
     /// <summary>Makes a topic reject all records, or accept them again.</summary>
-    public static async Task BlockAsync(this TestConnection connection, string topic, bool isBlocked = true)
+    public static Task BlockAsync(this TestConnection connection, string topic, bool isBlocked = true) =>
+        connection.ConfigureTopicAsync(topic, "max.message.bytes", isBlocked ? "1" : "1000000");
+
+    /// <summary>Returns the record batches of a topic, including aborted ones.</summary>
+    public static async Task<byte[]> ReadLogAsync(this TestConnection connection, string topic)
+    {
+        var fetch = new FetchRequest { Topics = [new() { Topic = topic, Partitions = [new() { PartitionMaxBytes = 1 << 20 }] }] };
+        return (await connection.CallAsync(fetch, version: 11)).Responses[0].Partitions[0].Records!.Memory.ToArray();
+    }
+
+    public static async Task ConfigureTopicAsync(this TestConnection connection, string topic, string key, string value)
     {
         var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
         {
             ResourceType = ConfigResource.TopicType,
             ResourceName = topic,
-            Configs = [new() { Name = "max.message.bytes", Value = isBlocked ? "1" : "1000000" }],
+            Configs = [new() { Name = key, Value = value }],
         };
         var response = await connection.CallAsync(new IncrementalAlterConfigsRequest { Resources = [change] }, version: 1);
         Assert.Equal(ErrorCode.None, response.Responses[0].ErrorCode);

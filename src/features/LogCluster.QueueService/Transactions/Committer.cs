@@ -1,5 +1,8 @@
+using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Links;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -18,6 +21,10 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     private const int ProducersMax = 1_024;
 
     private const int ConcurrentPartitionsMax = 32;
+    private const int FailedPartitionsMax = 1_024;
+
+    /// <summary>The partitions whose last prepare step failed. The metadata does not show every cause, such as a full disk.</summary>
+    private readonly ConcurrentDictionary<TopicPartition, bool> _failed = new();
 
     private readonly Stack<CommitProducer> _idle = new();
     private int _busyCount;
@@ -122,6 +129,10 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     private async Task CommitTwoPhaseAsync(CommitPlan plan, CommitProducer producer, CommitAttempts attempts)
     {
         Invariant.Check(attempts.State == CommitState.Preparing && !producer.IsInTransaction);
+        foreach (var (name, sends) in plan.Writes)
+            await attempts.RetryAsync(sends[0].Queue, () => Task.FromResult(FindOutage(name, isWritten: true)));
+        foreach (var (queue, partition) in plan.Participants.Values)
+            await attempts.RetryAsync(queue, () => Task.FromResult(FindOutage(new(queue.Record.Topic, partition), isWritten: false)));
         producer.IsInTransaction = true;
         await node.Failpoints.BeforeCommitPhase(CommitPhase.Begin);
         if (await attempts.RetryAsync(Coordinator, () => BeginAsync(plan, producer)) is not ErrorCode.None and var refusal)
@@ -132,18 +143,57 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
 
         // Staging may wait for a slow subscriber, so it precedes the writes, which block the consumers of their queues until the outcome.
         await plan.Participants.Values.ForEachAsync(ConcurrentPartitionsMax, writer.StageAsync);
-        await plan
-            .Participants.Keys.Concat(plan.Writes.Keys)
-            .ForEachAsync(ConcurrentPartitionsMax, name =>
-                plan.Writes.TryGetValue(name, out var sends)
-                    ? writer.TryProduceAsync(name.Partition, sends)
-                    : writer.PrepareAsync(plan.Participants[name])
-            );
+        await PrepareAsync(plan, writer);
 
         await node.Failpoints.BeforeCommitPhase(CommitPhase.Decide);
         attempts.BeginDecision();
         if (await attempts.RetryAsync(Coordinator, () => DecideAsync(producer)) is not ErrorCode.None and var error)
             throw attempts.Fail($"{Coordinator} rejected the commit with {error}, because it timed out or this node was fenced");
+    }
+
+    /// <summary>Returns a retriable error if the metadata shows that a partition cannot take part in a commit.</summary>
+    private ErrorCode FindOutage(TopicPartition name, bool isWritten)
+    {
+        var image = node.Image;
+        if (image.FindTopic(name.Topic) is not { } topic || !topic.Partitions.TryGetValue(name.Partition, out var partition))
+            return ErrorCode.None;
+        if (node.LeaderOf(topic, name.Partition) == NodeId.None)
+            return ErrorCode.LeaderNotAvailable;
+        var inSyncCount = partition.InSyncReplicas.Length;
+        return
+            isWritten
+            && inSyncCount < partition.Replicas.Length
+            && inSyncCount < new TopicConfigs(node.Config, image.ConfigsOf(ConfigResource.Topic(name.Topic))).MinInsyncReplicas
+            ? ErrorCode.NotEnoughReplicas
+            : ErrorCode.None;
+    }
+
+    /// <summary>Writes the sends and prepares the settlements. Partitions that failed last time go first, and so block no others.</summary>
+    private async Task PrepareAsync(CommitPlan plan, CommitWriter writer)
+    {
+        var byFailure = plan.Participants.Keys.Concat(plan.Writes.Keys).ToLookup(_failed.ContainsKey);
+        await byFailure[true].ForEachAsync(ConcurrentPartitionsMax, PrepareOneAsync);
+        await byFailure[false].ForEachAsync(ConcurrentPartitionsMax, PrepareOneAsync);
+
+        async Task PrepareOneAsync(TopicPartition name)
+        {
+            try
+            {
+                await (
+                    plan.Writes.TryGetValue(name, out var sends)
+                        ? writer.TryProduceAsync(name.Partition, sends)
+                        : writer.PrepareAsync(plan.Participants[name])
+                );
+                _failed.TryRemove(name, out _);
+            }
+            catch (AmqpException)
+            {
+                if (_failed.Count >= FailedPartitionsMax)
+                    _failed.Clear();
+                _failed[name] = true;
+                throw;
+            }
+        }
     }
 
     private async Task<ErrorCode> BeginAsync(CommitPlan plan, CommitProducer producer)
