@@ -130,7 +130,7 @@ public sealed class SubscriptionTests
     [Fact]
     public void A_full_subscriber_stops_its_publisher_and_loses_nothing()
     {
-        const int Count = 1_000;
+        const int Count = 8_000;
         using var broker = AmqpNodes.One();
         broker.Run(async () =>
         {

@@ -79,10 +79,12 @@ public sealed class DeliveryWindow
             settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
                 ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
                 : new();
-        // Without a log all records are admitted at once, so the heap alone orders them.
         _backlog =
-            settings.Scan.PriorityMax > 0 && logEndOffset is { } end
-                ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, end))
+            settings.Scan.PriorityMax > 0
+                ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, logEndOffset ?? 0))
+                {
+                    IsStored = logEndOffset is not null,
+                }
                 : new OffsetBacklog(stored, rules);
         _available = new(settings.Scan.PriorityMax);
         Members = new(this, stored, rules);
@@ -217,7 +219,8 @@ public sealed class DeliveryWindow
 
     private int EarlyWaitingCount { get; set; }
 
-    private bool IsOvertaken => _available.Count > 0 && Head is null;
+    /// <summary>Whether the next backlog record outranks all available records, so that it must be admitted first.</summary>
+    public bool IsOvertaken => _available.Count > 0 && Head is null;
 
     /// <summary>The first available record. It may have expired since the last <see cref="AdvanceHead"/>.</summary>
     public OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
@@ -415,7 +418,7 @@ public sealed class DeliveryWindow
     internal IEnumerable<OpenRecord> Admitted => _open;
 
     /// <summary>Returns whether a record has been admitted or is done.</summary>
-    internal bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
+    public bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
 
     /// <summary>Returns the open record at an offset, opening a backlog record if necessary. Returns null if it is done.</summary>
     internal OpenRecord? Open(long offset)

@@ -56,6 +56,9 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
             _passed.Add(open.Offset, (open.Priority, open.DeliveryCount));
     }
 
+    /// <summary>False for a temporary queue, which need not list its many open records in each state write.</summary>
+    public bool IsStored { get; init; } = true;
+
     public long EndOffset { get; private set; }
 
     public override long NextOffset =>
@@ -201,7 +204,9 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     public override void Record(StateRange change) => _hasChanges = true;
 
     public override long? FirstOf(LinkedList<OpenRecord> admitted) =>
-        admitted.Count == 0 ? null : Math.Min(FirstOffset, admitted.Min(record => record.Offset));
+        admitted.Count == 0 ? null
+        : !IsStored ? 0
+        : Math.Min(FirstOffset, admitted.Min(record => record.Offset));
 
     public override long CountDone(long startOffset, int admittedCount) =>
         Math.Max(0, EndOffset - startOffset - CountBelow(EndOffset) - admittedCount);
@@ -216,6 +221,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     {
         notes.Cursors = [.. _cursors.Select((_, priority) => CursorOf(priority))];
         notes.DoneAhead = _doneAhead.StoreFrom(notes.Cursors.Min());
+        if (!IsStored)
+            return;
         notes.Open =
         [
             .. admitted.Select(record =>

@@ -292,7 +292,7 @@ internal sealed class QueueLeader
 
     public void Append(QueueAppend append, Incoming call)
     {
-        _links.Respond(call, new QueueCounts { Messages = _store.Append(append.Contents) });
+        _links.Respond(call, new QueueCounts { Messages = _store.Append(call.From, append) });
         QueueLinkCodec.Release(append);
     }
 

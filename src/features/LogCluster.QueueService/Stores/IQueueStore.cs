@@ -1,4 +1,6 @@
+using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Stores;
@@ -74,6 +76,9 @@ internal interface IQueueStore
     /// instead.
     /// </summary>
     int Append(List<ReadOnlyMemory<byte>> contents);
+
+    /// <summary>Appends the batch of a node's writer. For a retry, only returns the earlier result.</summary>
+    int Append(NodeId from, QueueAppend batch) => 0;
 
     /// <summary>Returns whether the offset still identifies the same message as in that leader epoch.</summary>
     bool IsSame(long offset, int leaderEpoch);

@@ -41,6 +41,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     /// <summary>The open records whose pooled memory must be released.</summary>
     private readonly HashSet<MemoryRecord> _pooled = [];
+    private readonly Dictionary<NodeId, (Uuid Writer, long Sequence, int TakenCount)> _lastBatches = [];
     private QueueDeclaration _declaration;
     private long _topologyVersion = -1;
     private int _peakCount;
@@ -140,7 +141,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             var record = new OpenRecord(
                 offset,
                 SourceBatch.None,
-                offset < window.NextOffset ? window.Find(offset)!.Facts : _spill.FactsOf(offset)
+                window.HasReached(offset) ? window.Find(offset)!.Facts : SpilledFactsOf(offset)
             );
             if (MessageOf(window.Find(offset) ?? record) is not { } message)
                 continue;
@@ -157,6 +158,14 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         var count = contents.TakeWhile(bytes => TryAppend(new(bytes))).Count();
         IsFull = count < contents.Count;
         return count;
+    }
+
+    public int Append(NodeId from, QueueAppend batch)
+    {
+        var last = _lastBatches.GetValueOrDefault(from);
+        if (batch.Writer.IsZero || batch.Writer != last.Writer || batch.Sequence > last.Sequence)
+            _lastBatches[from] = last = (batch.Writer, batch.Sequence, Append(batch.Contents));
+        return last.TakenCount;
     }
 
     public bool IsSame(long offset, int leaderEpoch) => leaderEpoch == LeaderEpoch && offset < EndOffset;
@@ -198,6 +207,13 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     void IQueueObserver.OnLost(LossReason reason, long count) { }
 
+    /// <summary>Reads the facts of a spilled message. They have no checksum, so the priority is clamped.</summary>
+    private MessageFacts SpilledFactsOf(long offset)
+    {
+        var facts = _spill.FactsOf(offset);
+        return facts with { Priority = (byte)Math.Min(facts.Priority, _window.Settings.Scan.PriorityMax) };
+    }
+
     private AmqpMessage? MessageOf(OpenRecord? record) =>
         record is null || _isClosed
             ? null
@@ -212,12 +228,13 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         if (!MayAdmit() || _window.AvailableCount >= wantedCount)
             return false;
         for (var i = 0; i < MessagesPerFill && MayAdmit(); i++)
-            Admit(new(_window.NextOffset, SourceBatch.None, _spill.FactsOf(_window.NextOffset)));
+            Admit(new(_window.NextOffset, SourceBatch.None, SpilledFactsOf(_window.NextOffset)));
         _ = _window.AdvanceHead();
         Charge();
         return MayAdmit() && _window.AvailableCount < wantedCount;
 
-        bool MayAdmit() => HasBacklog && (_window.OpenCount < OpenCountMin || _window.SizeBytes <= _memory.Budget.FreeBytes);
+        bool MayAdmit() =>
+            HasBacklog && (_window.OpenCount < OpenCountMin || _window.IsOvertaken || _window.SizeBytes <= _memory.Budget.FreeBytes);
     }
 
     /// <summary>Counts part of the spilled backlog towards the length limit. Returns true if another call would count more.</summary>
@@ -227,7 +244,10 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         {
             if (_window.NextSurvey(EndOffset, counts: true) is not { } survey)
                 return false;
-            survey.Add(survey.EndOffset, _spill.FactsOf(survey.EndOffset));
+            if (_window.HasReached(survey.EndOffset))
+                survey.SkipTo(survey.EndOffset + 1);
+            else
+                survey.Add(survey.EndOffset, SpilledFactsOf(survey.EndOffset));
         }
 
         return true;
@@ -252,19 +272,18 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             SizeBytes = message.Bytes.Length,
             Priority = (byte)Math.Min(facts.Priority, _window.Settings.Scan.PriorityMax),
         };
-        // The heap orders only the records of the window, so a queue with priorities admits each at once.
-        var isOrdered = _window.Settings.Scan.PriorityMax > 0;
-        var maySpill = isOrdered ? HasRoom(0) : _memory.Budget.FreeBytes > 0;
+        var priorities = _window.NextSurvey(EndOffset + 1, counts: false);
+        var maySpill = priorities is null ? _memory.Budget.FreeBytes > 0 : HasRoom(0);
         if (!PrefersMemory(message) && maySpill && _spill.TryAppend(EndOffset, facts, message.Bytes.Span))
         {
-            if (isOrdered)
-                Admit(new(EndOffset, SourceBatch.None, facts));
+            priorities?.Add(EndOffset, facts);
         }
         else if (!HasBacklog && HasRoom(message.MemoryBytes))
         {
             var record = new MemoryRecord(EndOffset, facts, message.Retain(), _pooled);
             if (BodyPool.IsPooled(message.Bytes))
                 _pooled.Add(record);
+            priorities?.Add(EndOffset, facts);
             Admit(record);
         }
         else

@@ -17,12 +17,12 @@ namespace LogCluster.QueueService.Stores;
 /// more of that share than it leaves free.
 /// </para>
 /// <code>
-/// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | group hash (4) | message
+/// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | group hash (4) | priority (1) | message
 /// </code>
 /// </summary>
 internal sealed class Spill(AmqpContext node, Principal? user)
 {
-    private const int HeaderBytes = 28;
+    private const int HeaderBytes = 29;
 
     /// <summary>The memory per spilled message: its position, plus spare list capacity.</summary>
     private const int EntryMemoryBytes = 8;
@@ -55,7 +55,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         }
     }
 
-    /// <summary>Reads the metadata of a spilled message, without its priority. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads the metadata of a spilled message. Throws <see cref="IOException"/>.</summary>
     public MessageFacts FactsOf(long offset)
     {
         Span<byte> header = stackalloc byte[HeaderBytes];
@@ -68,6 +68,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
             BodyBytes = Math.Clamp(BinaryPrimitives.ReadInt32BigEndian(header[16..]), 0, sizeBytes),
             SizeBytes = sizeBytes - HeaderBytes,
             GroupHash = BinaryPrimitives.ReadUInt32BigEndian(header[24..]),
+            Priority = header[28],
         };
     }
 
@@ -95,10 +96,14 @@ internal sealed class Spill(AmqpContext node, Principal? user)
     /// <summary>Deletes the spill files whose messages are all done, even if an earlier file still has an unfinished message.</summary>
     public void DeleteDone(DeliveryWindow window)
     {
-        for (var index = 0; index < _parts.Count && _parts[index].FirstOpenOffset <= window.NextOffset; index++)
+        for (var index = 0; index < _parts.Count; index++)
         {
             var part = _parts[index];
-            while (part.FirstOpenOffset < Math.Min(part.EndOffset, window.NextOffset) && window.Find(part.FirstOpenOffset) is null)
+            while (
+                part.FirstOpenOffset < part.EndOffset
+                && window.HasReached(part.FirstOpenOffset)
+                && window.Find(part.FirstOpenOffset) is null
+            )
                 part.FirstOpenOffset++;
             if (part.FirstOpenOffset < part.EndOffset)
                 continue;
@@ -135,6 +140,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         BinaryPrimitives.WriteInt32BigEndian(header[16..], facts.BodyBytes);
         BinaryPrimitives.WriteUInt32BigEndian(header[20..], Crc32C.Compute(message));
         BinaryPrimitives.WriteUInt32BigEndian(header[24..], facts.GroupHash);
+        header[28] = facts.Priority;
         part.File.Write(part.SizeBytes, header);
         part.File.Write(part.SizeBytes + HeaderBytes, message);
         part.Ends.Add(part.SizeBytes + HeaderBytes + message.Length);
