@@ -273,6 +273,53 @@ public sealed class OutcomeTests
             }
         );
 
+    [Theory]
+    [InlineData("jobs")]
+    [InlineData("topic://prices")]
+    public void A_message_that_has_already_expired_reaches_no_waiting_consumer(string address) =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var (receiver, sender) = (await client.ReceiverAsync(address), await client.SenderAsync(address));
+                await broker.Delay(Amqp10Nodes.Moment);
+                await sender.SendAsync("expired", ExpiringAt(broker.ClientTime.GetUtcNow().AddMilliseconds(-100)));
+                await sender.SendAsync("alive");
+                Assert.Equal(["alive"], await receiver.TakeAsync());
+            }
+        );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Messages_expire_behind_one_without_a_TTL(bool restarts)
+    {
+        using var broker = AmqpNodes.One();
+        broker.Run(async () =>
+        {
+            var sender = await (await broker.OpenAmqp10Async()).SenderAsync("jobs");
+            await sender.SendAsync("lasting");
+            await sender.SendAsync("later", ExpiringAt(broker.ClientTime.GetUtcNow().AddSeconds(60)));
+            await sender.SendNumbersAsync(2_500, ExpiringAt(broker.ClientTime.GetUtcNow().AddSeconds(20)));
+        });
+        if (restarts)
+        {
+            broker.Kill();
+            broker.Start();
+        }
+
+        broker.RunAmqp(async channel =>
+        {
+            foreach (var count in new[] { 2, 1 })
+            {
+                await broker.Delay(TimeSpan.FromSeconds(35));
+                Assert.Equal(count, await channel.CountAsync("jobs"));
+            }
+
+            Assert.Equal(["lasting"], await channel.DrainAsync("jobs"));
+        });
+        Assert.Empty(broker.Failures);
+    }
+
     private static TypedValue ExpiringAt(DateTimeOffset time) =>
         Composite(Descriptor.Properties, [.. new object?[8], time.ToUnixTimeMilliseconds()]);
 }

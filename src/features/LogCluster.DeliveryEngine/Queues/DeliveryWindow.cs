@@ -79,11 +79,13 @@ public sealed class DeliveryWindow
             settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
                 ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
                 : new();
+        Expiries = settings.SweepsExpired ? new(this) : null;
         _backlog =
             settings.Scan.PriorityMax > 0
                 ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, logEndOffset ?? 0))
                 {
                     IsStored = logEndOffset is not null,
+                    Expiries = Expiries,
                 }
                 : new OffsetBacklog(stored, rules);
         _available = new(settings.Scan.PriorityMax);
@@ -118,6 +120,9 @@ public sealed class DeliveryWindow
     public ConsumerHolds Consumers { get; }
 
     public QueueCursors Cursors { get; }
+
+    /// <summary>Expires the records behind the head; null if records expire only at the head.</summary>
+    public ExpirySweeper? Expiries { get; }
 
     public DeadRecords Dead { get; } = new();
 
@@ -164,7 +169,8 @@ public sealed class DeliveryWindow
     public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
     /// <summary>The window's estimated memory use in bytes, excluding record content.</summary>
-    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes + Cursors.SizeBytes;
+    public long SizeBytes =>
+        ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes + Cursors.SizeBytes + (Expiries?.SizeBytes ?? 0);
 
     /// <summary>Whether the window is at capacity. It is never full while the backlog outranks all available records.</summary>
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
@@ -181,7 +187,7 @@ public sealed class DeliveryWindow
     /// <summary>The monotonic time when the next lock or backoff expires.</summary>
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
-    /// <summary>The wall-clock expiry time of the head record. As in RabbitMQ, records expire only at the head.</summary>
+    /// <summary>The wall-clock expiry time of the head record.</summary>
     public long NextExpiryMs =>
         Head is { } record ? (IsExpired(record) ? _wallClockMs + ReservationRetryMs : ExpiryOf(record)) : long.MaxValue;
 
@@ -283,6 +289,8 @@ public sealed class DeliveryWindow
     public void Admit(OpenRecord read)
     {
         Invariant.Check(read.Offset == NextOffset);
+        if (Expiries is not null && HasInherited)
+            Expiries.Add(read.Offset, read.Facts);
         var (storedState, storedCount) = _backlog.TakeNext();
         var memberId = Members.TakeInherited(read.Offset);
         var record = _early.Count > 0 && _early.Remove(read.Offset, out var early) ? early : read;
@@ -552,6 +560,8 @@ public sealed class DeliveryWindow
         if (SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ReservationMsMax - startMs)
             return long.MaxValue;
         var expiryMs = startMs + ttlMs;
+        if (ttlMs < 0)
+            return expiryMs;
         var isReserved = roomSinceMs <= expiryMs && record is { DeliveryCount: 0, WasReturned: false };
         return isReserved ? expiryMs + ReservationMsMax : expiryMs + (Consumers.IsWaiting ? ArrivalMs : 0);
     }

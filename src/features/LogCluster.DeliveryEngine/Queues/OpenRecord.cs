@@ -92,7 +92,7 @@ public readonly record struct MessageFacts(long TimestampMs)
     /// <summary>The facts of a record whose batch was not unpacked.</summary>
     public static MessageFacts Unknown { get; } = new(TimestampMs: -1);
 
-    /// <summary>The message's own TTL, which can only shorten the queue TTL.</summary>
+    /// <summary>The message's own TTL, which can only shorten the queue TTL. Negative if the message expired before it arrived.</summary>
     public long TtlMs { get; init; } = long.MaxValue;
 
     /// <summary>The body size, which counts towards the queue's length limit.</summary>

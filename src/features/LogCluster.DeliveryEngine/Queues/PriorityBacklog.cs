@@ -59,6 +59,9 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     /// <summary>False for a temporary queue, which need not list its many open records in each state write.</summary>
     public bool IsStored { get; init; } = true;
 
+    /// <summary>Receives each surveyed record that is unfinished, if the queue expires records behind its head.</summary>
+    public ExpirySweeper? Expiries { get; init; }
+
     public long EndOffset { get; private set; }
 
     public override long NextOffset =>
@@ -90,6 +93,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         if (offset < _cursors[facts.Priority] || (offset < _inheritedEndOffset && _doneAhead.Contains(offset)))
             return;
         _priorities[offset - _baseOffset] = facts.Priority;
+        Expiries?.Add(offset, facts);
         if (_counts[facts.Priority]++ == 0)
             _cursors[facts.Priority] = offset;
     }

@@ -74,11 +74,7 @@ public sealed class QueueCursor
     public OpenRecord Select()
     {
         Invariant.Check(_selects && _matches.Min?.Offset < Position);
-        var record = _window.Open(_matches.Min!.Offset);
-        Invariant.Check(record is { Holder: null });
-        record.Describe(_matches.Min);
-        record.IsSelected = true;
-        return record;
+        return _window.Cursors.Select(_matches.Min!);
     }
 
     /// <summary>Removes the first match.</summary>
@@ -90,16 +86,11 @@ public sealed class QueueCursor
     }
 
     private MatchState StateOf(OpenRecord match) =>
-        !IsReady(match.Offset) ? MatchState.Taken
+        !_window.Cursors.IsReady(match.Offset) ? MatchState.Taken
         : _selects && _window.Cursors.IsSaturated && !_window.HasReached(match.Offset) ? MatchState.Withheld
         : !_window.HasAttemptsLeft(_window.Cursors.DeliveryCountOf(match.Offset)) ? MatchState.OverDeliveryLimit
         : _window.IsExpired(match) ? MatchState.Expired
         : MatchState.Deliverable;
-
-    private bool IsReady(long offset) =>
-        _window.Find(offset) is { } record
-            ? record.State == RecordState.Available || (record.State == RecordState.Blocked && _window.IsEarly(record))
-            : _window.IsPending(offset);
 
     private enum MatchState
     {

@@ -94,6 +94,21 @@ public sealed class QueueCursors
         return _requeued?.Remove(offset) == true;
     }
 
+    internal bool IsReady(long offset) =>
+        _window.Find(offset) is { } record
+            ? record.State == RecordState.Available || (record.State == RecordState.Blocked && _window.IsEarly(record))
+            : _window.IsPending(offset);
+
+    /// <summary>Opens the ready record that a scan has described.</summary>
+    internal OpenRecord Select(OpenRecord scanned)
+    {
+        var record = _window.Open(scanned.Offset);
+        Invariant.Check(record is { Holder: null });
+        record.Describe(scanned);
+        record.IsSelected = true;
+        return record;
+    }
+
     internal int DeliveryCountOf(long offset) => _window.Find(offset)?.DeliveryCount ?? _backlog.DeliveryCountOf(offset);
 
     internal void OnRequeued(long offset)

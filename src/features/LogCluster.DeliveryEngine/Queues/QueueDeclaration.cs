@@ -19,6 +19,9 @@ public sealed record QueueDeclaration(IMessageFormat Format)
 
     public long? TtlMs { get; init; }
 
+    /// <summary>Whether messages also expire behind the head of the queue, unlike in RabbitMQ. Requires priorities.</summary>
+    public bool SweepsExpired { get; init; }
+
     /// <summary>The declared maximum number of deliveries per message, or null.</summary>
     public int? DeliveryLimit { get; init; }
 

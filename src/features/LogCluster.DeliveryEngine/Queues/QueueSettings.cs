@@ -30,6 +30,9 @@ public sealed record QueueSettings
 
     public long TtlMs { get; init; } = long.MaxValue;
 
+    /// <inheritdoc cref="QueueDeclaration.SweepsExpired"/>
+    public bool SweepsExpired { get; init; }
+
     /// <summary>The queue length limit; null if there is none.</summary>
     public LengthLimit? Length { get; init; }
 
@@ -131,6 +134,7 @@ public sealed record QueueSettings
             CountsRequeues = limit is not null,
             TtlMs = declaration.TtlMs ?? TtlMs,
             Length = declaration.Length,
+            SweepsExpired = declaration.SweepsExpired,
             RetryDelay = declaration.RetryDelay,
             RoutesDeadLetters = declaration.RoutesDeadLetters,
             ForwardsAll = declaration.ForwardsAll,

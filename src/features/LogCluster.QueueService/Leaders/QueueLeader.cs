@@ -389,11 +389,16 @@ internal sealed class QueueLeader
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
         hasMore |= _consumers.ExpireUnreserved(window);
+        if (!hasMore && window.Expiries?.DueMs <= _node.Runtime.Clock.TtlMs)
+            hasMore = SweepExpired(window);
         // A message that a consumer has credit for takes no room.
         _consumers.Reserve(window);
         var hasDropped = !_consumers.WaitsForMark && window.DropSurplus();
         return hasMore || hasDropped;
     }
+
+    private bool SweepExpired(DeliveryWindow window) =>
+        window.Expiries!.Sweep(_node.Runtime.Clock.TtlMs, (offset, visit) => _store.Scan(window, offset, (record, _) => visit(record)));
 
     private async ValueTask RespondAsync()
     {
@@ -527,7 +532,7 @@ internal sealed class QueueLeader
             _storeAtMs = Math.Min(_storeAtMs, monotonicMs + StoreDelayMs + (listedCount / ListedPerMs));
         }
 
-        return window.NextExpiryMs is not long.MaxValue and var expiryMs
+        return Math.Min(window.NextExpiryMs, window.Expiries?.DueMs ?? long.MaxValue) is not long.MaxValue and var expiryMs
             ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.Clock.TtlMs, ExpirySleepMsMax))
             : dueMs;
     }

@@ -75,6 +75,7 @@ internal sealed class QueueOptions
                         : KeepsRejected ? AutoCreatedQueues.DeadLetterRetry
                         : null,
                     TtlMs = Limit(TtlKey),
+                    SweepsExpired = behavior.FollowsRabbit43 && (arguments.IsAutoCreated || !arguments.IsQuorum),
                     // RabbitMQ limits the returns, and the first delivery is none.
                     DeliveryLimit =
                         (arguments.IsQuorum || isSubscription) && First(DeliveryLimitKey) is not null

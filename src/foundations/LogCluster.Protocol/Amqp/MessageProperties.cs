@@ -70,11 +70,11 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     /// <summary>
     /// Returns the TTL in milliseconds of a message enqueued at the given wall-clock time. An absolute expiry time overrides a relative
-    /// TTL.
+    /// TTL, and gives a negative result if it had already passed.
     /// </summary>
     public long? TtlMsFrom(long startMs) =>
         !IsAmqp10 ? Basic.TtlMs
-        : Sections.ExpiryMs is { } expiryMs ? Math.Max(0, expiryMs - Math.Max(0, startMs))
+        : Sections.ExpiryMs is { } expiryMs ? expiryMs - Math.Max(0, startMs)
         : Sections.TtlMs;
 
     /// <summary>Returns the properties for an AMQP 0-9-1 consumer.</summary>
