@@ -202,6 +202,90 @@ public sealed class CursorTests
             }
         );
 
+    [Fact]
+    public void A_redelivery_delay_pauses_only_its_own_group() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                await channel.DeclareAsync(
+                    "jobs",
+                    new()
+                    {
+                        ["x-queue-type"] = "quorum",
+                        ["x-delayed-retry-type"] = "failed",
+                        ["x-delayed-retry-min"] = 1_000,
+                    }
+                );
+                var (sender, receiver) = (await client.SenderAsync("jobs"), await client.ReceiverAsync("jobs", credit: 1));
+                await sender.SendNumbersAsync(3, With(PropertyField.GroupId, "a"));
+                await sender.SendAsync("other", With(PropertyField.GroupId, "b"));
+                receiver.Settle(await receiver.NextAsync(), Descriptor.Modified, true);
+                Assert.Equal(["other"], await receiver.TakeAsync());
+                await broker.Delay(Amqp10Nodes.Moment);
+                Assert.Equal(["0", "1", "2"], await receiver.TakeAsync());
+            },
+            ("amqp.quorum.queue.behavior", "4.3")
+        );
+
+    [Fact]
+    public void Messages_with_one_delivery_time_retain_their_order_even_after_that_time() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var (sender, delay) = (await client.SenderAsync("jobs"), broker.ClientTime.DeliveryDelayOf(seconds: 1));
+                for (var n = 0; n < 300; n++)
+                {
+                    sender.Transfer(Message($"{n}", delay));
+                    await broker.Delay(TimeSpan.FromMilliseconds(4));
+                }
+
+                await broker.Delay(Amqp10Nodes.Moment);
+                Assert.Equal(Enumerable.Range(0, 300), (await channel.DrainAsync("jobs")).Select(int.Parse));
+            }
+        );
+
+    [Theory]
+    [InlineData("jobs", null)]
+    [InlineData("jobs", "JMSPriority < 9")]
+    [InlineData("topic://prices", null)]
+    public void Priorities_apply_to_the_whole_backlog_with_groups_and_selectors(string address, string? selector) =>
+        WithSmallWindow(() =>
+            Amqp10Nodes.Run(
+                async (_, client, _) =>
+                {
+                    var (receiver, sender) = (await client.AttachAsync(JmsSource(address, selector)), await client.SenderAsync(address));
+                    await sender.SendAsync("grouped", With(PropertyField.GroupId, "a"));
+                    Assert.Equal(["grouped"], await receiver.TakeAsync());
+                    foreach (var priority in new[] { 1, 5, 8 })
+                        await sender.SendNumbersAsync(500, Composite(Descriptor.Header, true, priority));
+                    receiver.Grant(1);
+                    receiver.Settle(await receiver.NextAsync(), Descriptor.Released);
+
+                    await receiver.FlowAsync(2_000, drains: true);
+                    var order = receiver.Deliveries.Select(one => (-one.Sections.Priority, int.Parse(one.Body))).ToList();
+                    Assert.Equal(1_500, order.Count);
+                    Assert.Equal(order.Order(), order);
+                }
+            )
+        );
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(40)]
+    public void Consumers_with_and_without_a_selector_share_the_messages(int burst) =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var (plain, selective) = (await client.ReceiverAsync("jobs"), await client.AttachAsync(JmsSource("jobs", "n >= 0")));
+                selective.Grant(100);
+                var sender = await client.SenderAsync("jobs");
+                for (var sent = 0; sent < 40; sent += burst)
+                    await sender.SendNumbersAsync(burst);
+                await broker.Delay(Amqp10Nodes.Moment);
+                Assert.All([plain, selective], link => Assert.InRange(link.Deliveries.Count, 15, 25));
+            }
+        );
+
     private static TypedValue With(PropertyField field, string value) =>
         Composite(Descriptor.Properties, [.. new object?[(int)field], value]);
 

@@ -537,6 +537,8 @@ public sealed class DeliveryWindow
         else if (former == RecordState.BackingOff)
             _backingOff.Remove(record, out _, out _);
         record.MoveTo(next);
+        if (former == RecordState.BackingOff || next == RecordState.BackingOff)
+            Cursors.OnBackoffChanged(record);
         if (former == RecordState.Archiving)
             Dead.Remove(record);
         if (!IsEarly(record))

@@ -27,6 +27,9 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     /// <summary>The number of records at or after each priority's cursor.</summary>
     private readonly long[] _counts;
 
+    /// <summary>The offset after the last known record of each priority.</summary>
+    private readonly long[] _ends;
+
     /// <summary>The open records that are behind their priority's cursor but not yet in the window. They are admitted first.</summary>
     private readonly SortedDictionary<long, (int Priority, short DeliveryCount)> _passed = [];
 
@@ -45,6 +48,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     {
         Invariant.Check(priorityMax <= byte.MaxValue);
         _counts = new long[priorityMax + 1];
+        _ends = new long[priorityMax + 1];
         _cursors =
         [
             .. _counts.Select((_, priority) => Math.Max(range.Start, Math.Min(stored.Cursors.ElementAtOrDefault(priority), range.End))),
@@ -53,7 +57,10 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         _doneAhead = new(stored.DoneAhead, range.End);
         _inheritedEndOffset = _doneAhead.FindEnd();
         foreach (var open in stored.Open.Where(open => open.Offset >= range.Start && open.Offset < range.End))
+        {
             _passed.Add(open.Offset, (open.Priority, open.DeliveryCount));
+            _ends[open.Priority] = Math.Max(_ends[open.Priority], open.Offset + 1);
+        }
     }
 
     /// <summary>False for a temporary queue, which need not list its many open records in each state write.</summary>
@@ -93,6 +100,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         if (offset < _cursors[facts.Priority] || (offset < _inheritedEndOffset && _doneAhead.Contains(offset)))
             return;
         _priorities[offset - _baseOffset] = facts.Priority;
+        _ends[facts.Priority] = offset + 1;
         Expiries?.Add(offset, facts);
         if (_counts[facts.Priority]++ == 0)
             _cursors[facts.Priority] = offset;
@@ -116,6 +124,21 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         var distance = _priorities.AsSpan((int)(first - _baseOffset)).IndexOfAnyExcept(Gap);
         var next = distance < 0 ? Math.Max(offset, EndOffset) : first + distance;
         return Math.Min(next, _passed.Keys.FirstOrDefault(passed => passed >= offset, next));
+    }
+
+    /// <summary>Returns an upper bound on the offsets of a priority's records, including the admitted ones.</summary>
+    public long EndOf(int priority) => _ends[priority];
+
+    /// <summary>Returns the first backlog offset of a priority at or after the given offset, or else <see cref="EndOffset"/>.</summary>
+    public long NextFrom(long offset, int priority)
+    {
+        var first = Math.Clamp(Math.Max(offset, CursorOf(priority)), _baseOffset, EndOffset);
+        var distance = _priorities.AsSpan((int)(first - _baseOffset)).IndexOf((ushort)priority);
+        return _passed
+            .Where(passed => passed.Key >= offset && passed.Value.Priority == priority)
+            .Select(passed => passed.Key)
+            .Append(distance < 0 ? EndOffset : first + distance)
+            .Min();
     }
 
     public override short DeliveryCountOf(long offset) => _passed.GetValueOrDefault(offset).DeliveryCount;

@@ -18,6 +18,9 @@ public sealed class QueueCursor
     private readonly bool _selects;
     private readonly SortedSet<OpenRecord> _matches;
 
+    /// <summary>For each priority that was searched beyond the position, the offset below which its records have been seen.</summary>
+    private long[]? _lookAheadEnds;
+
     internal QueueCursor(DeliveryWindow window, bool selects) =>
         (_window, _selects, _matches) = (window, selects, new(selects ? ByPriority : ByOffset));
 
@@ -40,10 +43,42 @@ public sealed class QueueCursor
 
     public void AdvanceTo(long offset) => Position = Math.Max(Position, offset);
 
+    /// <summary>Returns where unseen records may outrank the first match, for the highest such priority; null if there are none.</summary>
+    public (int Priority, long Offset)? FindLookAhead()
+    {
+        if (!_selects || Position >= _window.Cursors.ScanEndOffset || _matches.Min is not { } first)
+            return null;
+        for (var priority = _window.Settings.Scan.PriorityMax; priority > first.Facts.Priority; priority--)
+        {
+            var offset = Math.Max(Position, _lookAheadEnds?[priority] ?? 0);
+            if (offset < _window.Cursors.EndOf(priority))
+                return (priority, offset);
+        }
+
+        return null;
+    }
+
+    /// <summary>Adds a match that a look-ahead has found, even to a full cursor. Returns whether there is room for more.</summary>
+    public bool AddAhead(OpenRecord match)
+    {
+        if (_matches.Add(match))
+            _window.Cursors.MatchCount++;
+        return _matches.Count < 2 * _window.Cursors.ReadAheadCount;
+    }
+
+    /// <summary>Records that a look-ahead has seen all records of a priority below an offset.</summary>
+    public void LookedAheadTo(int priority, long offset) =>
+        (_lookAheadEnds ??= new long[_window.Settings.Scan.PriorityMax + 1])[priority] = offset;
+
+    /// <summary>Returns whether the cursor has passed a record, in order or in a look-ahead.</summary>
+    public bool HasSeen(OpenRecord record) => record.Offset < Position || record.Offset < _lookAheadEnds?[record.Facts.Priority];
+
     /// <summary>Moves the cursor back, and forgets its matches from that offset on.</summary>
     public void Rewind(long offset)
     {
         Position = Math.Min(Position, offset);
+        for (var priority = 0; priority < _lookAheadEnds?.Length; priority++)
+            _lookAheadEnds[priority] = Math.Min(_lookAheadEnds[priority], offset);
         _window.Cursors.MatchCount -= _matches.RemoveWhere(match => match.Offset >= offset);
     }
 
@@ -73,7 +108,7 @@ public sealed class QueueCursor
     /// <summary>Opens the record of the <see cref="FirstMatch"/>, for <see cref="ConsumerHolds.Deliver"/>.</summary>
     public OpenRecord Select()
     {
-        Invariant.Check(_selects && _matches.Min?.Offset < Position);
+        Invariant.Check(_selects && _matches.Count > 0);
         return _window.Cursors.Select(_matches.Min!);
     }
 

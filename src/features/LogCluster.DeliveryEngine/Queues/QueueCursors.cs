@@ -24,6 +24,9 @@ public sealed class QueueCursors
     private readonly Backlog _backlog;
     private SortedSet<long>? _requeued;
 
+    /// <summary>The number of records of each message group that wait for a redelivery delay.</summary>
+    private Dictionary<uint, int>? _delayedGroups;
+
     internal QueueCursors(DeliveryWindow window, Backlog backlog) => (_window, _backlog) = (window, backlog);
 
     public int Count { get; private set; }
@@ -44,6 +47,9 @@ public sealed class QueueCursors
 
     /// <summary>Whether out-of-order selections have filled the stored state to its size limit.</summary>
     public bool IsSaturated { get; private set; }
+
+    /// <summary>Counts how often a group has stopped being delayed. Cursors must then revisit the records that they skipped.</summary>
+    public long ResumedGroupCount { get; private set; }
 
     internal long SizeBytes => MatchCount * MatchBytes;
 
@@ -92,6 +98,34 @@ public sealed class QueueCursors
         while (FirstRequeued < offset)
             _requeued!.Remove(_requeued.Min);
         return _requeued?.Remove(offset) == true;
+    }
+
+    /// <summary>Returns whether a message group must wait, because one of its records has a redelivery delay.</summary>
+    public bool IsDelayed(uint groupHash) => _delayedGroups?.ContainsKey(groupHash) == true;
+
+    /// <summary>Returns the first unfinished offset of a priority at or after an offset, or else <see cref="ScanEndOffset"/>.</summary>
+    public long NextPendingFrom(long offset, int priority) =>
+        _window
+            .Admitted.Where(record => record.Offset >= offset && record.Facts.Priority == priority)
+            .Select(record => record.Offset)
+            .Append(Math.Min(ScanEndOffset, ((PriorityBacklog)_backlog).NextFrom(offset, priority)))
+            .Min();
+
+    /// <inheritdoc cref="PriorityBacklog.EndOf"/>
+    internal long EndOf(int priority) => Math.Min(EndOffset, ((PriorityBacklog)_backlog).EndOf(priority));
+
+    /// <summary>Tracks a record that has just entered or left its backoff.</summary>
+    internal void OnBackoffChanged(OpenRecord record)
+    {
+        if (record.Facts.GroupHash is not (> 0 and var hash))
+            return;
+        (_delayedGroups ??= []).Remove(hash, out var count);
+        count += record.State == RecordState.BackingOff ? 1 : -1;
+        Invariant.Check(count >= 0);
+        if (count > 0)
+            _delayedGroups[hash] = count;
+        else
+            ResumedGroupCount++;
     }
 
     internal bool IsReady(long offset) =>

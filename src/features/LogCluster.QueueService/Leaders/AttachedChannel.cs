@@ -44,8 +44,11 @@ internal sealed class QueueConsumer(QueueUpdate.ConsumerState state, AttachedCha
     /// <summary>The cursor that finds this consumer's messages; null if the consumer reads from the head of the queue.</summary>
     public QueueSearch? Search { get; set; }
 
-    /// <summary>The sequence number of this consumer's last cursor delivery, which determines its round-robin position.</summary>
+    /// <summary>The sequence number of this consumer's last delivery, which determines its round-robin position.</summary>
     public long LastTurn { get; set; }
+
+    /// <summary>Orders consumers with and without cursors: the lowest rank is served first.</summary>
+    public (long, long) Rank => (~Priority, LastTurn);
 
     public int Id => State.Id;
 

@@ -15,6 +15,7 @@ namespace LogCluster.QueueService.Leaders;
 /// 1. Requeued messages come first, and are shown to the cursors that have passed them.
 /// 2. Otherwise the cursor that has waited longest chooses the position. The correlation index may move it ahead.
 /// 3. All cursors within the range of that read share it, and so does the index.
+/// 4. Before a cursor delivers a match, it looks ahead at the later messages that have a higher priority.
 /// </code>
 /// </summary>
 /// <param name="memory">The index grows while it is smaller than the free part of this budget.</param>
@@ -44,7 +45,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         if (Searches.Exists(search => search is { IsActive: true, Browser.IsPassComplete: true }))
             return node.MonotonicMs;
         var dueMs = window.Cursors.FirstRequeued is null ? long.MaxValue : node.MonotonicMs;
-        foreach (var search in Searches.Where(MustScan))
+        foreach (var search in Searches.Where(search => MustScan(search) || search.LookAhead is not null))
             dueMs = Math.Min(dueMs, search.PausedUntilMs);
         return Math.Max(dueMs, _retryAtMs);
     }
@@ -62,7 +63,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         _stepsLeft = StepsPerTurn;
         try
         {
-            if ((TryScanRequeued() && TryScanAhead()) || isSurveying)
+            if ((TryScanRequeued() && TryScanAhead() && TryLookAhead()) || isSurveying)
                 return;
         }
         catch (IOException)
@@ -108,9 +109,9 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         if (window.Cursors.TakeRequeued(record.Offset) && node.Failpoints.RescansRequeued)
         {
             var fields = new JmsFields(properties);
-            foreach (var search in Searches.Where(search => search.Browser is null && record.Offset < search.Cursor.Position))
+            foreach (var search in Searches.Where(search => search.Browser is null && search.Cursor.HasSeen(record)))
             {
-                if (_stepsLeft > -StepsPerTurn && !IsPaused(search))
+                if (record.Offset < search.Cursor.Position && _stepsLeft > -StepsPerTurn && !IsPaused(search))
                     Show(search, record, fields);
                 else
                     search.Cursor.Rewind(record.Offset);
@@ -145,6 +146,39 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         if (chooser.Selector is not null)
             Pause(chooser, node.Quotas.ChargeWork(chooser.User, work));
         return next > origin;
+    }
+
+    private bool TryLookAhead()
+    {
+        // Enough for one cursor to catch up with all JMS priorities, before further messages arrive.
+        const int ReadsMax = 10;
+        _stepsLeft = StepsPerTurn;
+        for (
+            var i = 0;
+            i < ReadsMax && _stepsLeft > 0 && Searches.Find(one => one.LookAhead is not null && !IsPaused(one)) is { } search;
+            i++
+        )
+        {
+            var (priority, origin) = search.LookAhead!.Value;
+            var (first, work) = (window.Cursors.NextPendingFrom(origin, priority), TimeSpan.Zero);
+            var next = first >= window.Cursors.ScanEndOffset ? first : store.Scan(window, first, (record, properties) =>
+                    {
+                        work += RecordCost;
+                        var isMatch = record.Facts.Priority == priority && search.Includes(record) && Matches(search, new(properties));
+                        return (!isMatch || search.Cursor.AddAhead(record)) && _stepsLeft > 0 && !IsPaused(search);
+                    });
+            search.Cursor.LookedAheadTo(priority, next);
+            if (search.Selector is not null)
+                Pause(search, node.Quotas.ChargeWork(search.User, work));
+            if (next <= origin)
+                return false;
+            if (search.LookAhead is not null)
+                continue;
+            Searches.Remove(search);
+            Searches.Add(search);
+        }
+
+        return true;
     }
 
     private bool TryAdvance(QueueSearch search, OpenRecord record, JmsFields fields)
@@ -200,9 +234,9 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
     public BrowseOrder? Browser { get; init; }
 
     /// <summary>
-    /// Restricts the search to message groups that are unassigned or owned by the given channel; null if the queue has no groups.
+    /// Tests whether the consumer may receive a message group now, by its hash; null if the queue has no groups.
     /// </summary>
-    public (MessageGroups Groups, Uuid Channel)? Membership { get; init; }
+    public Predicate<uint>? Membership { get; init; }
 
     public int ConsumerCount { get; set; }
 
@@ -216,6 +250,9 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
 
     /// <summary>Whether the cursor has a match that its consumers may receive now.</summary>
     public bool HasMatch => cursor.Matches.Any(match => Membership is null || Includes(match));
+
+    /// <summary>The pending look-ahead, which must precede the next delivery. Searches by correlation id use their index instead.</summary>
+    public (int Priority, long Offset)? LookAhead => IsActive && selector?.CorrelationId is null ? cursor.FindLookAhead() : null;
 
     public bool IsShared => Browser is null && Membership is null && !IsTooCostly;
 
@@ -231,6 +268,5 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
     }
 
     /// <summary>Returns whether a record passes the browser or message group filter. Does not evaluate the selector.</summary>
-    public bool Includes(OpenRecord record) =>
-        Browser?.Includes(record) ?? (Membership is not var (groups, channel) || groups.IsOpenTo(channel, record.Facts.GroupHash));
+    public bool Includes(OpenRecord record) => Browser?.Includes(record) ?? Membership?.Invoke(record.Facts.GroupHash) ?? true;
 }

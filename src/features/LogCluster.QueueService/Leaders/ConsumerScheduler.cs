@@ -12,6 +12,7 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
     private readonly List<QueueConsumer> _byAge = [];
     private readonly LinkedList<QueueConsumer> _line = [];
     private QueueConsumer? _active;
+    private long _turnCount;
 
     public int Count => _byAge.Count;
 
@@ -21,6 +22,11 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
     public IReadOnlyList<QueueConsumer> All => _byAge;
 
     public bool HasLine => _line.Count > 0;
+
+    /// <summary>The next consumer in the rotation that has credit, or null.</summary>
+    public QueueConsumer? First => _line.FirstOrDefault(consumer => consumer.HasCredit);
+
+    public void EndTurn(QueueConsumer consumer) => consumer.LastTurn = ++_turnCount;
 
     /// <summary>Adds a consumer. Returns false on a conflict over exclusive access.</summary>
     public bool TryAdd(QueueConsumer consumer)
@@ -112,6 +118,7 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
                 continue;
             Line(consumer);
             consumer.Sent = (consumer.Sent.Count + 1, consumer.Sent.Bytes + messageBytes);
+            EndTurn(consumer);
             return consumer;
         }
 

@@ -12,8 +12,8 @@ namespace LogCluster.QueueService.Leaders;
 /// Serves consumers that need a cursor: browsers, consumers with selectors, and all consumers of a queue with message groups (decision
 /// 0038). Created on first use, and called under the window's lock.
 /// <para>
-/// Invariant: the owner of a group has seen all ready messages of that group below its position. So when a group loses its owner, all
-/// cursors start again.
+/// Invariant: the owner of a group has seen all ready messages of that group below its position. So when a group loses its owner or
+/// ends a redelivery delay, all cursors start again.
 /// </para>
 /// </summary>
 internal sealed class CursorConsumers
@@ -34,7 +34,7 @@ internal sealed class CursorConsumers
     private readonly MemoryCharge _memory;
     private readonly List<QueueConsumer> _consumers = [];
     private MessageGroups? _groups;
-    private long _deliveryCount;
+    private long _resumedGroupCount;
 
     public CursorConsumers(DeliveryWindow window, IQueueStore store, ConsumerScheduler turns, SuspectIsolation suspects, AmqpContext node)
     {
@@ -49,12 +49,19 @@ internal sealed class CursorConsumers
         && _window.Head is not null
         && _turns.Active.All(consumer => consumer.Search is { Selector: not null } search && IsExhausted(search));
 
+    /// <summary>The next consumer that has credit and a match, except browsers; null if there is none.</summary>
+    public QueueConsumer? First =>
+        _consumers
+            .Where(consumer => consumer is { HasCredit: true, State.Browses: false, Search.HasMatch: true })
+            .MinBy(consumer => consumer.Rank);
+
     /// <inheritdoc cref="BacklogScanner.NextDueMs"/>
     public long NextDueMs() => _scanner.NextDueMs();
 
     /// <summary>Runs a scan step, and returns the consumers that must be cancelled because their selectors are too costly.</summary>
     public List<QueueConsumer> Scan()
     {
+        FollowResumedGroups();
         if (_window.Cursors.Count > 0)
             _scanner.Step();
         _scanner.TrimExcess();
@@ -125,6 +132,7 @@ internal sealed class CursorConsumers
     /// </summary>
     public void Choose(List<PendingDelivery> chosen, int countMax, int bytesMax)
     {
+        FollowResumedGroups();
         if (_window.Cursors.FirstRequeued is not null)
             return;
         var line = new PriorityQueue<(QueueConsumer Consumer, long LastOffset), (long, long)>();
@@ -137,12 +145,12 @@ internal sealed class CursorConsumers
             search.DiscardStaleMatches();
             if (search.Cursor.FirstMatch is not { } match || match.Offset < turn.LastOffset || offsets.Contains(match.Offset))
                 continue;
-            if (TryDeliver(turn.Consumer, match) is not { } delivery)
+            if (search.LookAhead is not null || TryDeliver(turn.Consumer, match) is not { } delivery)
                 continue;
             chosen.Add(delivery);
             offsets.Add(match.Offset);
             bytesMax -= match.Facts.SizeBytes + (batches.Add(match.Batch) ? match.Batch.SizeBytes : 0);
-            turn.Consumer.LastTurn = ++_deliveryCount;
+            _turns.EndTurn(turn.Consumer);
             _turns.Correct(turn.Consumer, 1, match.Facts.SizeBytes);
             Line(turn.Consumer, match.Offset);
         }
@@ -156,7 +164,7 @@ internal sealed class CursorConsumers
         void Line(QueueConsumer consumer, long lastOffset)
         {
             if (consumer.HasCredit)
-                line.Enqueue((consumer, lastOffset), (~consumer.Priority, consumer.LastTurn));
+                line.Enqueue((consumer, lastOffset), consumer.Rank);
         }
     }
 
@@ -218,7 +226,10 @@ internal sealed class CursorConsumers
             consumer.Search = new(cursor, MessageSelector.Parse(state.Selector), state.User)
             {
                 Browser = state.Browses ? new(cursor, _window.Cursors, state.Bookmark) : null,
-                Membership = state.Browses || _groups is null ? null : (_groups, consumer.Channel.Id),
+                Membership =
+                    state.Browses || _groups is null
+                        ? null
+                        : hash => _groups.IsOpenTo(consumer.Channel.Id, hash) && !_window.Cursors.IsDelayed(hash),
             };
             _scanner.Searches.Add(consumer.Search);
         }
@@ -239,5 +250,12 @@ internal sealed class CursorConsumers
     {
         foreach (var search in _scanner.Searches.Where(search => search.Membership is not null))
             search.Cursor.Rewind(0);
+    }
+
+    private void FollowResumedGroups()
+    {
+        if (_resumedGroupCount != _window.Cursors.ResumedGroupCount)
+            RewindAll();
+        _resumedGroupCount = _window.Cursors.ResumedGroupCount;
     }
 }

@@ -413,11 +413,24 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 return true;
         }
 
+        // Consumers with and without cursors alternate in rounds that are small relative to the backlog.
+        var countMax = DeliveriesPerTurn;
+        if (_cursors is not null && _turns.First is { } plain && _cursors.First is { } selective)
+        {
+            countMax = (int)Math.Clamp(window.ReadyCount / (4 * ConsumerCount), 1, countMax);
+            if (plain.Rank.CompareTo(selective.Rank) < 0 && (ChooseFromHead(window, countMax) || _unread.Count > 0))
+                return true;
+        }
+
         if (node.MonotonicMs >= _rereadAtMs)
-            _cursors?.Choose(_unread, DeliveriesPerTurn, DeliveryTurnBytes);
-        if (_unread.Count > 0)
-            return true;
-        var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
+            _cursors?.Choose(_unread, countMax, DeliveryTurnBytes);
+        return _unread.Count > 0 || ChooseFromHead(window, countMax);
+    }
+
+    /// <summary>Assigns messages to the consumers without a cursor. Returns true if the log has more for them.</summary>
+    private bool ChooseFromHead(DeliveryWindow window, int countMax)
+    {
+        var (count, bytes) = MayDeliver(window) ? _turns.Demand(countMax, DeliveryTurnBytes) : default;
         var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
         if (count == 0 && _turns.HasLine && MayDeliver(window) && window.ReadyCount > 0)
             _turns.PassAll();

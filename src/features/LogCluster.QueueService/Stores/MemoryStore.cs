@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
@@ -186,7 +187,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
         _spill.DeleteDone(_window);
         Charge();
-        return _rereadAtMs > _node.MonotonicMs ? _rereadAtMs : long.MaxValue;
+        return Math.Min(_window.NextDueMs, _rereadAtMs > _node.MonotonicMs ? _rereadAtMs : long.MaxValue);
     }
 
     public void ApplyHandover(MarksHandover handover) { }
