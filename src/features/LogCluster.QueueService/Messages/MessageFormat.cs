@@ -15,7 +15,7 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
     public const string HeadHeader = AmqpMessage.HeadHeader;
 
     /// <summary>The record header that stores a delayed message's due time, in wall clock milliseconds.</summary>
-    public const string DueHeader = "amqp.due";
+    public const string DueHeader = RecordOverrides.DueHeader;
 
     public static MessageFormat Published { get; } = new(isDelayed: false);
 

@@ -11,7 +11,7 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Converts between AMQP messages and Kafka records. The body maps to the value, the routing key to the key, and text or binary headers to
+/// Converts between AMQP messages and Kafka records. The body maps to the value, the routing key to the key, and simple headers to
 /// record headers. An extra header stores the message head, so that AMQP consumers receive exactly what was published.
 /// </summary>
 internal static class MessageRecords
@@ -63,8 +63,8 @@ internal static class MessageRecords
     /// <param name="body">The record's value, or empty to convert only the message head.</param>
     public static AmqpMessage ToMessage(in RecordView record, string queue, ReadOnlySpan<byte> body)
     {
-        if (MessageFormat.FindPublished(record, body) is { } published)
-            return published;
+        if (MessageFormat.FindPublished(record, body) is { } published && WithOverrides(published, record) is { } message)
+            return message;
 
         var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
         var properties = record.Headers.Count == 0 ? BasicProperties.Persistent : BasicProperties.Persistent.WithHeaders(HeadersOf(record));
@@ -95,14 +95,8 @@ internal static class MessageRecords
             headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
         }
 
-        foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers)
-        {
-            if (
-                field is { IsTextOrBytes: true, Name: not MessageFormat.HeadHeader and var name }
-                && !(message.Properties.IsAmqp10 && IsInternal(name))
-            )
-                headers.Add(new(name, field.Value));
-        }
+        foreach (var field in queue.IsDelayQueue ? [] : RecordOverrides.HeadersOf(message.Properties))
+            headers.Add(new(field.Name, field.Value));
 
         headers.Add(new(MessageFormat.HeadHeader, message.Head));
     }
@@ -122,17 +116,63 @@ internal static class MessageRecords
             if (bytes > room || !IsShortString(header.KeyUtf8))
                 continue;
             room -= bytes;
-            var type =
-                header.Value.IsNull ? 'V'
-                : Utf8.IsValid(value) ? 'S'
-                : 'x';
-            fields[header.Key] = new(header.KeyUtf8.ToArray(), type, value.ToArray());
+            fields[header.Key] = FieldOf(header.KeyUtf8, header.Value);
         }
 
         return FieldTable.Of(fields.Values);
     }
 
-    private static bool IsInternal(string header) => header == MessageFormat.DueHeader || QueueHeaders.IsSetByCluster(header);
+    private static Field FieldOf(ReadOnlySpan<byte> name, NullableBytes value) =>
+        new(
+            name.ToArray(),
+            value.IsNull ? 'V'
+                : Utf8.IsValid(value.Span) ? 'S'
+                : 'x',
+            value.Span.ToArray()
+        );
+
+    /// <summary>Applies the changes that a Kafka application has made to a record. Returns null if its headers are too large.</summary>
+    private static AmqpMessage? WithOverrides(AmqpMessage published, in RecordView record)
+    {
+        var properties = published.Properties;
+        if (!HasOriginalHeaders(properties, record))
+        {
+            List<Field> headers = [];
+            foreach (var header in record.Headers)
+            {
+                // The record of a delay queue has instructions instead of the publisher's headers.
+                if (Ascii.Equals(header.KeyUtf8, MessageFormat.DueHeader))
+                    return published;
+                if (header.KeyUtf8.Length <= byte.MaxValue)
+                    headers.Add(FieldOf(header.KeyUtf8, header.Value));
+            }
+
+            properties = RecordOverrides.WithHeaders(properties, headers);
+        }
+
+        properties = RecordOverrides.WithValue(properties, record.Value.Span);
+        return properties == published.Properties ? published
+            : properties.AreDeliverable ? published.With(properties)
+            : null;
+    }
+
+    private static bool HasOriginalHeaders(MessageProperties properties, in RecordView record)
+    {
+        using var written = RecordOverrides.HeadersOf(properties).GetEnumerator();
+        foreach (var header in record.Headers)
+        {
+            if (Ascii.Equals(header.KeyUtf8, MessageFormat.HeadHeader))
+                continue;
+            if (!written.MoveNext())
+                return false;
+            if (
+                !header.KeyUtf8.SequenceEqual(written.Current.NameUtf8.Span) || !header.Value.Span.SequenceEqual(written.Current.Value.Span)
+            )
+                return false;
+        }
+
+        return !written.MoveNext();
+    }
 
     private static bool IsShortString(ReadOnlySpan<byte> text) => text.Length <= byte.MaxValue && Utf8.IsValid(text);
 }

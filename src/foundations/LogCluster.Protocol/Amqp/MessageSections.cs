@@ -149,6 +149,16 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
+    /// <summary>Replaces or inserts one section with whatever a callback writes. The flags are unchanged.</summary>
+    internal MessageSections With(Descriptor section, Action<ValueWriter> write)
+    {
+        using var bytes = new WireWriter();
+        var start = FlagBytes + All.Remaining().Where(other => other.Descriptor < section).Sum(other => other.Encoded.Length);
+        write(new ValueWriter(bytes).Raw(Bytes.Span[..start]));
+        bytes.WriteRaw(Bytes.Span[(start + Find(section).Encoded.Length)..]);
+        return new(bytes.WrittenSpan.ToArray());
+    }
+
     private static MessageSections WithFlags(byte[] bytes)
     {
         var sections = new MessageSections(bytes);
@@ -179,7 +189,7 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
     private static AmqpException InvalidSection() =>
         ValueReader.Malformed("a message section is unknown, out of order, or of the wrong type");
 
-    private TypedValue Find(Descriptor wanted)
+    internal TypedValue Find(Descriptor wanted)
     {
         for (var reader = All; !reader.IsAtEnd; )
         {

@@ -89,7 +89,7 @@ internal static class PropertyConversion
         });
 
     /// <summary>Returns whether the bytes are only body sections. Any other section would let a publisher forge properties.</summary>
-    private static bool IsEncodedBody(ReadOnlyMemory<byte> body)
+    public static bool IsEncodedBody(ReadOnlyMemory<byte> body)
     {
         try
         {

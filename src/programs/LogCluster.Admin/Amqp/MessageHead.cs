@@ -27,27 +27,29 @@ public static class MessageHead
         )
             return null;
         Field[] route = [Field.Of("exchange", message.Exchange), Field.Of("routing_key", TextOf(message.RoutingKey))];
-        var properties = message.Properties.IsAmqp10 ? FieldsOf(message.Properties.ToSections()) : message.BasicProperties.ToFields();
+        var current = PropertiesOf(headers);
+        var properties = current.IsAmqp10 ? FieldsOf(current.ToSections()) : current.ToBasic().ToFields();
         return ObjectOf(route.Concat(properties), DepthMax);
     }
 
     /// <summary>
     /// Returns the AMQP properties of a record. For a record from a Kafka producer, they contain the record headers as text.
     /// </summary>
-    internal static MessageProperties PropertiesOf(IEnumerable<KeyValuePair<string, byte[]?>> headers) =>
-        AmqpMessage.TryJoin(headers.FirstOrDefault(header => header.Key == Header).Value, [])?.Properties
-        ?? new(
-            BasicProperties
-                .Persistent.WithHeaders(
-                    FieldTable.Of(
-                        from header in headers.Reverse()
-                        let name = Encoding.UTF8.GetBytes(header.Key)
-                        where name.Length <= byte.MaxValue && header.Value is not null
-                        select new Field(name, 'S', header.Value)
-                    )
-                )
-                .Bytes
-        );
+    internal static MessageProperties PropertiesOf(IEnumerable<KeyValuePair<string, byte[]?>> headers)
+    {
+        List<Field> fields =
+        [
+            .. from header in headers
+            let name = Encoding.UTF8.GetBytes(header.Key)
+            where name.Length <= byte.MaxValue && header.Value is not null
+            select new Field(name, 'S', header.Value),
+        ];
+        if (AmqpMessage.TryJoin(headers.FirstOrDefault(header => header.Key == Header).Value, []) is not { } message)
+            return new(BasicProperties.Persistent.WithHeaders(FieldTable.Of(Enumerable.Reverse(fields))).Bytes);
+        return headers.Any(header => header.Key == RecordOverrides.DueHeader)
+            ? message.Properties
+            : RecordOverrides.WithHeaders(message.Properties, fields);
+    }
 
     /// <summary>Returns an AMQP 1.0 body of typed values as JSON, with an array for several sections. Null for any other record.</summary>
     internal static (byte[]? Json, string? Fault)? DecodeBody(byte[]? head, byte[]? body)
