@@ -140,7 +140,7 @@ public interface ILinkOwner
 /// <param name="Key">The routing key, for an exchange.</param>
 public readonly record struct LinkAddress(AddressKind Kind, string Name, string Key = "")
 {
-    /// <summary>The key with which a consumer binds: this queue to amq.topic, or a temporary queue to this exchange. Null for none.</summary>
+    /// <summary>The key with which a consumer binds: this queue to amq.topic, or a temporary queue to this exchange.</summary>
     public string? BindingKey { get; init; }
 
     /// <summary>Whether the subject of each message is its routing key.</summary>
