@@ -1,6 +1,4 @@
 using LogCluster.Broker.Tests.Amqp;
-using LogCluster.Broker.Tests.Support;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;

@@ -1,6 +1,3 @@
-using System.Text;
-using LogCluster.Broker.Tests.Amqp;
-using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Records;

@@ -1,5 +1,4 @@
 using LogCluster.Broker.Tests.Amqp;
-using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;

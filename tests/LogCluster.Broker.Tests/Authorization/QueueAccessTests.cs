@@ -182,6 +182,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
             ["DeclareStandard"] = Declare,
             ["CreateTemporaryTopic"] = Declare,
             ["FindBindings"] = Bind,
+            ["BindConsumerQueue"] = Bind,
             ["Take"] = Consume,
             ["Skip"] = Park,
             ["DeleteQueue"] = Delete,

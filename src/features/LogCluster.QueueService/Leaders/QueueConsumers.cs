@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;

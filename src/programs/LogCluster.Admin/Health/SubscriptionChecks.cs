@@ -1,7 +1,6 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Nodes;
-using LogCluster.Rules;
 
 namespace LogCluster.Admin.Health;
 
