@@ -126,7 +126,8 @@ public sealed class DeliveryTests : IDisposable
             await client.CallAsync(RequestCode.UpdateTopic, "topic=shop%t readQueueNums=1 writeQueueNums=1 perm=6").ExpectAsync();
             using var kafka = await _broker.ConnectAsync();
             Assert.Equal(ErrorCode.None, await ProduceAsync(kafka, "shop.t", Count));
-            var messages = MessagesOf(await client.PullAsync("g", "shop%t", 0));
+            var messages = MessagesOf(await client.PullAsync("g", "shop%t", 0, "maxMsgNums=50"));
+            Assert.Equal(32, messages.Count);
             while (messages.Count < Count)
                 messages.AddRange(MessagesOf(await client.PullAsync("g", "shop%t", messages.Count).ExpectAsync()));
             Assert.Equal(Enumerable.Range(0, Count).Select(number => $"{number}"), messages.Select(message => message["n"]));

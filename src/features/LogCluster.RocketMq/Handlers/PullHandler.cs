@@ -30,6 +30,9 @@ internal sealed class PullHandler(
     private const int HasSubscriptionFlag = 4;
     private const int HasFilterClassFlag = 8;
 
+    /// <summary>The most messages in one response. Applications rely on this default of RocketMQ.</summary>
+    private const int CountMax = 32;
+
     private const int BytesMax = 256 << 10;
     private const int WaitMsMax = 60_000;
 
@@ -134,7 +137,7 @@ internal sealed class PullHandler(
             var pull = new PullMessages
             {
                 Offset = offset,
-                CountMax = countMax,
+                CountMax = Math.Min(countMax, CountMax),
                 BytesMax = waitMs == 0 ? bytesMax : Math.Min(bytesMax, QueueReader.UnreservedBytes),
                 WaitMs = waitMs,
                 FilterType = filter.Type,
