@@ -4,7 +4,9 @@ using LogCluster.RocketMq.Topics;
 
 namespace LogCluster.RocketMq.Groups;
 
-/// <summary>The state of one connection in one group. It is a member only while it sends heartbeats. Its group's lock protects it.</summary>
+/// <summary>
+/// The state of one connection in one group. It is a member only while it sends heartbeats. Its group's lock protects it.
+/// </summary>
 internal sealed class LocalConsumer : IDisposable
 {
     private const int EmptyBytes = 4 << 10;

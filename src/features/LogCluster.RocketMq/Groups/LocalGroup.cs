@@ -32,7 +32,9 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     /// <summary>The coordinator's last response; null before the first, and after a rejection.</summary>
     public MemberList? View { get; private set; }
 
-    /// <summary>Counts the pauses, resets and subscription changes. A pull that overlaps such a change must not return its messages.</summary>
+    /// <summary>
+    /// Counts the pauses, resets and subscription changes. A pull that overlaps such a change must not return its messages.
+    /// </summary>
     public int Revision { get; private set; }
 
     /// <summary>Adds a connection, or prolongs its stay. Call it under the lock.</summary>

@@ -3,9 +3,7 @@ using System.Text.Json.Nodes;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
-using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
-using LogCluster.RocketMq.Topics;
 using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Handlers;
@@ -55,7 +53,9 @@ internal sealed class ClientAdminHandler(
             : throw new RemotingException(ResponseCode.SystemError, $"The producer group {call.Group} has no connections.");
     }
 
-    /// <summary>Handles request 307. The status contains the consumer's settings and stack traces, so it requires READ on the group.</summary>
+    /// <summary>
+    /// Handles request 307. The status contains the consumer's settings and stack traces, so it requires READ on the group.
+    /// </summary>
     public async Task<Command> GetStatusAsync(Request request)
     {
         await MembersOfAsync(request, request.Group(GroupAccess.CheckGroupCommit));

@@ -1,6 +1,5 @@
 using LogCluster.Core.Wire;
 using LogCluster.RocketMq.Clients;
-using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
@@ -9,7 +8,9 @@ using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Handlers;
 
-/// <summary>Handles message lookups. There is no index, so a lookup by key is a bounded scan that begins with the newest messages.</summary>
+/// <summary>
+/// Handles message lookups. There is no index, so a lookup by key is a bounded scan that begins with the newest messages.
+/// </summary>
 internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics, BrokerRoutes routes, QueueReader reader)
 {
     private const int ScanMsMax = 5_000;

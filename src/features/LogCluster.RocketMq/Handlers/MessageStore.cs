@@ -1,6 +1,5 @@
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.RocketMq.Clients;
-using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
@@ -9,7 +8,9 @@ using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Handlers;
 
-/// <summary>Stores messages in a queue, or in the exchange that delivers them later. Throws <see cref="RemotingException"/>. Thread-safe.</summary>
+/// <summary>
+/// Stores messages in a queue, or in the exchange that delivers them later. Throws <see cref="RemotingException"/>. Thread-safe.
+/// </summary>
 internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, TopicProvisioner provisioner)
 {
     public const int DelayLevelMax = 18;
@@ -23,7 +24,9 @@ internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, 
     public Task<long> AppendAsync(Request request, TopicImage topic, int partition, List<OutgoingRecord> records) =>
         WriteAsync(request, request.Sender, topic, partition, records);
 
-    /// <summary>Stores a message in a topic's exchange, and returns its position there. The caller has checked WRITE on the topic.</summary>
+    /// <summary>
+    /// Stores a message in a topic's exchange, and returns its position there. The caller has checked WRITE on the topic.
+    /// </summary>
     /// <param name="instructions">The headers that tell the exchange when to deliver the message.</param>
     public async Task<(TopicImage Exchange, long Offset)> DeferAsync(
         Request request,

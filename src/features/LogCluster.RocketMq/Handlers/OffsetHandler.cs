@@ -1,6 +1,5 @@
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
-using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;

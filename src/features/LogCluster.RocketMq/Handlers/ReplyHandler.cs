@@ -2,11 +2,8 @@ using System.Globalization;
 using System.Text;
 using LogCluster.Core.Buffers;
 using LogCluster.RocketMq.Clients;
-using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
-using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
-using LogCluster.RocketMq.Topics;
 using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Handlers;

@@ -47,7 +47,9 @@ internal sealed class RetryHandler(
         return Command.Success();
     }
 
-    /// <summary>Stores a message that a consumer sends to its retry topic. An orderly consumer does so only after its last attempt.</summary>
+    /// <summary>
+    /// Stores a message that a consumer sends to its retry topic. An orderly consumer does so only after its last attempt.
+    /// </summary>
     public async Task<long> ResendAsync(Request request, string group, Message message, int level, int retriesMax)
     {
         var isDead = IsExhausted(message, retriesMax) || (await coordinator.InspectAsync(group)).HasLocks;

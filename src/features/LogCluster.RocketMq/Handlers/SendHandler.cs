@@ -1,15 +1,15 @@
 using System.Globalization;
 using LogCluster.RocketMq.Clients;
-using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
-using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;
 using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Handlers;
 
-/// <summary>Handles the sends 10, 310 and 320: ordinary, batched, delayed and half messages, and retries that a consumer sends itself.</summary>
+/// <summary>
+/// Handles the sends 10, 310 and 320: ordinary, batched, delayed and half messages, and retries that a consumer sends itself.
+/// </summary>
 internal sealed class SendHandler(
     RocketMqContext node,
     TopicDirectory topics,

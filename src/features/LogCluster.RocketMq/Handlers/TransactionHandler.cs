@@ -5,7 +5,6 @@ using LogCluster.Core.Wire;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Records;
 using LogCluster.RocketMq.Clients;
-using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;

@@ -14,7 +14,9 @@ internal sealed class PartitionWriters(RocketMqContext node)
 {
     private const int SharedBatchBytesMax = 256 << 10;
 
-    /// <summary>How long an idle writer retains its producer id, so that an occasional sender does not use a new one for each send.</summary>
+    /// <summary>
+    /// How long an idle writer retains its producer id, so that an occasional sender does not use a new one for each send.
+    /// </summary>
     private const int IdleMs = 600_000;
 
     private readonly ProduceRouter _router = node.Services.ProduceOver(node.Host.OpenRouter("rocketmq-writes"));

@@ -5,7 +5,9 @@ using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Partitions;
 
-/// <summary>Forwards reads to the partition leader, and again after a leader change. Throws <see cref="RemotingException"/>. Thread-safe.</summary>
+/// <summary>
+/// Forwards reads to the partition leader, and again after a leader change. Throws <see cref="RemotingException"/>. Thread-safe.
+/// </summary>
 internal sealed class QueueReader(RocketMqContext node)
 {
     /// <summary>The size of the messages that any request may hold without reserving memory for deliveries.</summary>
@@ -16,7 +18,9 @@ internal sealed class QueueReader(RocketMqContext node)
 
     public NodeId LeaderOf(MessageQueue queue) => node.Image.FindTopic(queue.TopicId)?.Partitions[queue.Partition].Leader ?? NodeId.None;
 
-    /// <summary>Returns a queue's offset range, and the record at a time or an offset. An offset beyond the end selects the last record.</summary>
+    /// <summary>
+    /// Returns a queue's offset range, and the record at a time or an offset. An offset beyond the end selects the last record.
+    /// </summary>
     public async Task<RecordLocation> LocateAsync(Request request, MessageQueue queue, long timestampMs = -1, long offset = -1)
     {
         if (!queue.Exists)
@@ -39,7 +43,9 @@ internal sealed class QueueReader(RocketMqContext node)
             : throw RemotingException.Of(location.ErrorCode, $"find an offset in {queue}");
     }
 
-    /// <summary>Reads within the memory that the caller has reserved, and charges the quota. The only error is OFFSET_OUT_OF_RANGE.</summary>
+    /// <summary>
+    /// Reads within the memory that the caller has reserved, and charges the quota. The only error is OFFSET_OUT_OF_RANGE.
+    /// </summary>
     /// <param name="pull">The position, the limits and the filter.</param>
     public async Task<PulledMessages> PullAsync(Request request, MessageQueue queue, PullMessages pull)
     {
@@ -76,7 +82,8 @@ internal sealed class QueueReader(RocketMqContext node)
             if (pulled.NeededBytes > MessageBytesMax)
                 throw new RemotingException(
                     ResponseCode.SystemError,
-                    $"The record at offset {pulled.NextOffset} of {queue} exceeds the frame size of RocketMQ clients. Reset the offset to skip it."
+                    $"The record at offset {pulled.NextOffset} of {queue} exceeds the frame size of RocketMQ clients. "
+                        + "Reset the offset to skip it."
                 );
             (pull.Offset, pull.BytesMax, pull.WaitMs) = (pulled.NextOffset, pulled.NeededBytes, 0);
         }

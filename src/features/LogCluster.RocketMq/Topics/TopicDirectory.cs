@@ -35,7 +35,9 @@ internal sealed class TopicDirectory(RocketMqContext node)
             FindObstacle(topic.Name) is null && request.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
         );
 
-    /// <summary>Returns a topic; null if it does not exist. A missing retry or dead-letter topic has the permissions of its group.</summary>
+    /// <summary>
+    /// Returns a topic; null if it does not exist. A missing retry or dead-letter topic has the permissions of its group.
+    /// </summary>
     public TopicImage? Find(Request request, string topic, AclOperation operation)
     {
         var found = node.Image.FindTopic(topic);

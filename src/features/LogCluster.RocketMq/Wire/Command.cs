@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace LogCluster.RocketMq.Wire;
 
-/// <summary>A Remoting request or response. The field accessors throw <see cref="RemotingException"/> for a missing or invalid field.</summary>
+/// <summary>
+/// A Remoting request or response. The field accessors throw <see cref="RemotingException"/> for a missing or invalid field.
+/// </summary>
 internal sealed class Command(int code)
 {
     public const int ResponseFlag = 1;

@@ -103,7 +103,9 @@ internal sealed class MessageCodec(string topic, int partition, long storeHost, 
         };
     }
 
-    /// <summary>Decodes the body of a batch send. Each entry has a size, two unused numbers, the flag, the body and the properties.</summary>
+    /// <summary>
+    /// Decodes the body of a batch send. Each entry has a size, two unused numbers, the flag, the body and the properties.
+    /// </summary>
     /// <param name="onMessage">Called for each message, so that the caller can limit their memory.</param>
     public static List<Message> ReadBatch(ReadOnlyMemory<byte> bytes, Action<Message> onMessage)
     {

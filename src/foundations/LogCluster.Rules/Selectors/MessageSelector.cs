@@ -49,7 +49,9 @@ public enum SelectorDialect
 {
     Jms,
 
-    /// <summary>Compares text with numbers and booleans. It adds CONTAINS, STARTSWITH and ENDSWITH, and lacks LIKE and arithmetic.</summary>
+    /// <summary>
+    /// Compares text with numbers and booleans. It adds CONTAINS, STARTSWITH and ENDSWITH, and lacks LIKE and arithmetic.
+    /// </summary>
     RocketMq,
 }
 

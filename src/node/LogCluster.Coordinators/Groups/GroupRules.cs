@@ -12,7 +12,9 @@ namespace LogCluster.Coordinators.Groups;
 internal class GroupRules
 #pragma warning restore CA1852
 {
-    /// <summary>The lifetime of a RocketMQ queue lock. A client relies on its lock for 30 s, and may then finish one more message.</summary>
+    /// <summary>
+    /// The lifetime of a RocketMQ queue lock. A client relies on its lock for 30 s, and may then finish one more message.
+    /// </summary>
     public const int QueueLockMs = 60_000;
 
     public static readonly GroupRules Default = new();
@@ -74,7 +76,9 @@ internal class GroupRules
     /// <summary>Returns whether a committed offset belongs to a deleted topic, and so must be deleted too.</summary>
     public virtual bool IsDeleted(string topic, Uuid topicId, DeletedTopics deleted) => deleted.Contains(topic, topicId);
 
-    /// <summary>The remaining lifetime of a queue lock after a failover. It is complete, because the lock may just have been renewed.</summary>
+    /// <summary>
+    /// The remaining lifetime of a queue lock after a failover. It is complete, because the lock may just have been renewed.
+    /// </summary>
     public virtual int QueueLockAfterLoadingMs => QueueLockMs;
 
     /// <summary>Retains a disconnected RocketMQ member while it holds locks, because its client continues to process messages.</summary>

@@ -6,7 +6,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>Identifies the managed <see cref="RocketMqTopics"/>, and rejects changes that would lose or reveal their messages. Pure.</summary>
+/// <summary>
+/// Identifies the managed <see cref="RocketMqTopics"/>, and rejects changes that would lose or reveal their messages. Pure.
+/// </summary>
 public static class RocketMqResources
 {
     /// <summary>Returns the topic or group that a managed topic belongs to; null for any other topic.</summary>
