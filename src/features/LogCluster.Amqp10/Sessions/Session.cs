@@ -51,7 +51,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     public NumberPool Handles { get; } = new();
 
-    public IncomingWindow Window { get; } = new(begin.NextOutgoingId, connection.Inbound.TransferBudget);
+    public SessionWindow Window { get; } = new(begin.NextOutgoingId, connection.Inbound.TransferBudget);
 
     public TransferSender Transfers => field ??= new(this, begin.IncomingWindow);
 

@@ -13,7 +13,7 @@ namespace LogCluster.Amqp10.Sessions;
 /// </para>
 /// </summary>
 /// <param name="budget">The user's share of the transfer memory.</param>
-internal sealed class IncomingWindow(uint firstId, MemoryBudget budget)
+internal sealed class SessionWindow(uint firstId, MemoryBudget budget)
 {
     /// <summary>Limits a window to 1/N of the free memory, because other sessions have windows too.</summary>
     private const int BudgetParts = 3;
