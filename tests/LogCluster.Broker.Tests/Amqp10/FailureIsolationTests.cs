@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
