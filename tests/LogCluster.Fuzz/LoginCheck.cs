@@ -79,6 +79,8 @@ internal sealed class LoginCheck : IScramAccounts, IDisposable
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         new([1], new byte[32], new byte[32], ScramCredential.IterationsMin);
 
+    public (string Secret, Identity Owner)? FindAccessKey(string id) => null;
+
     public (string Password, Identity Owner)? FindToken(string id) => null;
 
     public void Dispose() => _authority.Dispose();

@@ -28,6 +28,7 @@ public sealed class AdminClient : IDisposable
         Directories = new(Cluster);
         Configs = new(Cluster);
         Users = new(Cluster);
+        AccessKeys = new(Cluster);
         Quotas = new(Cluster);
         Acls = new(Cluster);
         Topics = new(Cluster);
@@ -58,6 +59,8 @@ public sealed class AdminClient : IDisposable
     public ConfigClient Configs { get; }
 
     public UserClient Users { get; }
+
+    public AccessKeyClient AccessKeys { get; }
 
     public QuotaClient Quotas { get; }
 

@@ -27,6 +27,7 @@ public sealed class NodeModules
         new([
             new ShareGroupModule(),
             new ExchangeModule(),
+            new AccessKeyModule(),
             new RocketMqModule(),
             new AmqpModule(installation),
             new SchemaRegistryModule(),

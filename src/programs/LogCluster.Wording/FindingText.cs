@@ -191,6 +191,8 @@ public static class FindingText
                 $"A Kafka node would drop the RabbitMQ user tags, permissions, limits and parameters ({f.EntryCount} in total), and the "
                     + $"RabbitMQ password hashes of {Plural.Of(f.PasswordHashCount, "user")}. Before a rollback, export the definitions, "
                     + "and grant ACLs to the users that manage the cluster through the administrator tag",
+            Finding.AccessKeysDropped f =>
+                $"A Kafka node would drop {Plural.Of(f.KeyCount, "access key")}. Before a rollback: logctl users keys revoke ID",
             Finding.OwnersDropped f =>
                 $"A Kafka node would drop the owners of exchanges and dead-letter topics ({f.ResourceCount} in total). "
                     + "After another migration, they run with node permissions until you configure them again",

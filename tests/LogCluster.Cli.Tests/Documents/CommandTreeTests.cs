@@ -62,6 +62,7 @@ public sealed partial class CommandTreeTests
         ("users create", "new --generate"),
         ("users password", "old --generate"),
         ("users apply", "users.json"),
+        ("users keys create", "old"),
         ("quotas set", "user/old --produce 1MB"),
         ("tenants create", "new --generate"),
         ("security init", "secure"),

@@ -102,6 +102,8 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         name.StartsWith('a') ? ScramCredential.Of(mechanism, mechanism.SaltPassword(Password, Salt, 4096), Salt, 4096) : null;
 
+    public (string Secret, Identity Owner)? FindAccessKey(string id) => null;
+
     public (string Password, Identity Owner)? FindToken(string id) =>
         id == TokenId ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsTokenAuthenticated: true)) : null;
 

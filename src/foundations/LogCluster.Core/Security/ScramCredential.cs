@@ -18,6 +18,9 @@ public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] Serve
     /// </summary>
     public byte[] RabbitHash { get; init; } = [];
 
+    /// <summary>The user's access keys. All credentials of a user have the same list.</summary>
+    public IReadOnlyList<AccessKey> AccessKeys { get; init; } = [];
+
     public static ScramCredential Of(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword, byte[] salt, int iterations) =>
         new(salt, mechanism.Hash(mechanism.ClientKey(saltedPassword)), mechanism.Hmac(saltedPassword, "Server Key"u8), iterations);
 }

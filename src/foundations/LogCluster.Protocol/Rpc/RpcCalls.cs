@@ -61,6 +61,14 @@ public static class RpcCalls
     public static RpcCall<HttpCall, HttpReply> ForwardToRegistry { get; } =
         new(RpcId.ForwardToRegistry, ClusterAction, HttpRequestBytesMax, 10, Never);
 
+    // Access keys. A broker passes each change to the active controller with StoreAccessKey.
+    public static RpcCall<EmptyMessage, AccessKeyList> ListAccessKeys { get; } =
+        new(RpcId.ListAccessKeys, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<AccessKeyChange, EmptyMessage> AlterAccessKey { get; } =
+        new(RpcId.AlterAccessKey, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<AccessKeyChange, EmptyMessage> StoreAccessKey { get; } =
+        new(RpcId.StoreAccessKey, ClusterAction, SmallBytes, 30, Idempotent);
+
     // From a tool to the leader of a queue.
     public static RpcCall<PeekQueueRequest, PeekQueueResponse> PeekQueue { get; } =
         new(RpcId.PeekQueue, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);

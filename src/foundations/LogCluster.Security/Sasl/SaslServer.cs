@@ -66,10 +66,11 @@ public sealed class SaslServer
     }
 
     /// <summary>
-    /// Finds the secret that verifies signatures: a PLAIN user's password or a delegation token. SCRAM credentials contain no secret.
+    /// Finds the secret that verifies signatures: a PLAIN user's password, a SCRAM user's access key, or a delegation token.
     /// </summary>
     internal (string Secret, Identity Owner)? FindAccessKey(string id) =>
         _plain?.PasswordOf(id) is { } password ? (password, new(Principal.User(id)))
+        : HasScram && _accounts.FindAccessKey(id) is { } key ? key
         : HasScram && _accounts.FindToken(id) is var (secret, owner)
             ? (secret, owner with { IsDeleted = () => _accounts.FindToken(id) is null })
         : null;

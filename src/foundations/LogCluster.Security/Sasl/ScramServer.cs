@@ -13,6 +13,9 @@ public interface IScramAccounts
 
     /// <summary>Finds a delegation token's password and owner (KIP-48); null for an unknown id. The token may have expired.</summary>
     (string Password, Identity Owner)? FindToken(string id);
+
+    /// <summary>Finds an access key's secret and owner; null for an unknown id.</summary>
+    (string Secret, Identity Owner)? FindAccessKey(string id);
 }
 
 /// <summary>The server's side of SCRAM (RFC 5802), without channel binding, as in Kafka. Thread-safe.</summary>

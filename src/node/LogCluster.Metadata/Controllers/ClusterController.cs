@@ -173,6 +173,10 @@ public sealed class ClusterController : IStateMachine
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
         ScramAlteration.Decide(Image, request);
 
+    /// <summary>Creates or revokes an access key, for a caller that a broker has authorized.</summary>
+    public Decision<RpcResult<EmptyMessage>> StoreAccessKey(AccessKeyChange change, long wallClockMs) =>
+        AccessKeyAlteration.Decide(Image, change, wallClockMs);
+
     public Decision<AlterClientQuotasResponse> AlterQuotas(AlterClientQuotasRequest request) =>
         QuotaAlteration.Decide(Image.Quotas, request);
 

@@ -83,6 +83,7 @@ internal static class ScramAlteration
         var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations) with
         {
             RabbitHash = wanted.RabbitHash.ToArray(),
+            AccessKeys = image.Credentials.AccessKeysOf(wanted.Name),
         };
         return new(wanted.Name, null, CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential));
     }

@@ -21,6 +21,15 @@ public sealed record CredentialsImage
 
     public ScramCredential? Find(string user, ScramMechanism mechanism) => Users.GetValueOrDefault(user)?.GetValueOrDefault(mechanism.Code);
 
+    /// <summary>All access keys, ordered by user.</summary>
+    public IEnumerable<(string User, AccessKey Key)> AccessKeys => Users.Keys.SelectMany(AccessKeysOf, (user, key) => (user, key));
+
+    public IReadOnlyList<AccessKey> AccessKeysOf(string user) => Of(user).Values.FirstOrDefault()?.AccessKeys ?? [];
+
+    /// <summary>Searches all users for an access key; null for an unknown id.</summary>
+    public (string User, AccessKey Key)? FindAccessKey(string id) =>
+        AccessKeys.FirstOrDefault(owned => owned.Key.Id == id) is { Key: not null } found ? found : null;
+
     /// <summary>Returns the RabbitMQ password hash of a user; null unless all of its credentials have one.</summary>
     public byte[]? RabbitHashOf(string user) =>
         Of(user).Values.ToList() is [var first, ..] all && all.TrueForAll(one => one.RabbitHash is [_, ..]) ? first.RabbitHash : null;
@@ -42,6 +51,7 @@ public sealed record CredentialsImage
                         new(set.Salt.ToArray(), set.StoredKey.ToArray(), set.ServerKey.ToArray(), set.Iterations)
                         {
                             RabbitHash = set.RabbitHash.ToArray(),
+AccessKeys = [.. set.AccessKeys.Select(key => new AccessKey(key.Id, key.Secret, key.CreatedMs))],
                         }
                     )
             ),
@@ -65,6 +75,7 @@ public sealed record CredentialsImage
             ServerKey = credential.ServerKey,
             Iterations = credential.Iterations,
             RabbitHash = credential.RabbitHash,
+AccessKeys = [.. credential.AccessKeys.Select(key => new UserScramCredentialRecord.StoredAccessKey { Id = key.Id, Secret = key.Secret, CreatedMs = key.CreatedMs })],
         };
 
     private ImmutableSortedDictionary<sbyte, ScramCredential> Of(string user) =>

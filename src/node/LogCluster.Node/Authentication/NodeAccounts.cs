@@ -4,7 +4,7 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Node.Authentication;
 
-/// <summary>Looks up users and delegation tokens in the cluster metadata for SCRAM authentication. Thread-safe.</summary>
+/// <summary>Looks up SCRAM users, delegation tokens and access keys in the cluster metadata. Thread-safe.</summary>
 /// <param name="tokenSecret"><c>delegation.token.secret.key</c>; null if tokens are off.</param>
 /// <param name="own">
 /// On a controller listener, this node's own credentials. They override the metadata, because controllers receive the metadata only after
@@ -30,4 +30,9 @@ internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? t
             new Identity(owner, DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), IsTokenAuthenticated: true)
         );
     }
+
+    public (string Secret, Identity Owner)? FindAccessKey(string id) =>
+        credentials().FindAccessKey(id) is var (user, key)
+            ? (key.Secret, new Identity(Principal.User(user)) { IsDeleted = () => !credentials().AccessKeysOf(user).Contains(key) })
+            : null;
 }

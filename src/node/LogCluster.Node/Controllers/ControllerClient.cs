@@ -256,6 +256,13 @@ public sealed class ControllerClient(
             controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.AlterAmqpCatalog, request)
         );
 
+    /// <inheritdoc cref="ClusterController.StoreAccessKey"/>
+    public Task<RpcResult<EmptyMessage>> StoreAccessKeyAsync(AccessKeyChange change, MetadataImage image) =>
+        RunOnActiveControllerAsync(
+            local => local.RunAsync((machine, _) => machine.StoreAccessKey(change, time.WallClockMs())),
+            controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.StoreAccessKey, change)
+        );
+
     /// <inheritdoc cref="ClusterController.RestoreMetadata"/>
     public Task<RpcResult<EmptyMessage>> RestoreMetadataAsync(RestoreMetadataRequest request, MetadataImage image) =>
         RunOnActiveControllerAsync(

@@ -15,6 +15,7 @@ public static class OwnMetadata
             CatalogEntryCount = image.Acls.Catalog.Entries.Count(),
             PasswordHashCount = image.Credentials.Users.Keys.Count(user => image.Credentials.RabbitHashOf(user) is not null),
             OwnedResourceCount = image.Configs.Keys.Count(resource => !image.Owners.Of(resource).IsEmpty),
+            AccessKeyCount = image.Credentials.AccessKeys.Count(),
             HasBackup = config.BackupUrl is { Length: > 0 },
         };
 }

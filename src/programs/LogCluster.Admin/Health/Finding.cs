@@ -18,6 +18,7 @@ public abstract record Finding
             is GroupUnwell
                 or GroupsUnserved
                 or CatalogDropped
+                or AccessKeysDropped
                 or OwnersDropped
                 or DeadLettersOrphaned
                 or ClientStranded
@@ -260,6 +261,8 @@ public abstract record Finding
     public sealed record LevelDropped : Finding;
 
     public sealed record CatalogDropped(int EntryCount, int PasswordHashCount) : Finding;
+
+    public sealed record AccessKeysDropped(int KeyCount) : Finding;
 
     public sealed record OwnersDropped(int ResourceCount) : Finding;
 

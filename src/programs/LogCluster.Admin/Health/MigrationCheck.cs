@@ -160,6 +160,8 @@ public static class MigrationCheck
             yield return new Finding.CatalogDropped(found.CatalogEntryCount, found.PasswordHashCount);
         if (found.OwnedResourceCount > 0)
             yield return new Finding.OwnersDropped(found.OwnedResourceCount);
+        if (found.AccessKeyCount > 0)
+            yield return new Finding.AccessKeysDropped(found.AccessKeyCount);
         if (found.HasBackup)
             yield return new Finding.BackupEnds();
     }

@@ -22,6 +22,7 @@ internal static class SecretRecords
         {
             case UserScramCredentialRecord credential:
                 credential.Salt = credential.StoredKey = credential.ServerKey = credential.RabbitHash = default;
+                credential.AccessKeys.ForEach(key => key.Secret = Secrets.Hidden);
                 break;
             case ConfigRecord { Value: not null } config
                 when Array.Exists(Words, word => config.Name.Contains(word, StringComparison.OrdinalIgnoreCase)):

@@ -14,6 +14,7 @@ internal static class UsersCommand
             SetPassword(common, "create", "Create a user for SCRAM-SHA-256 and SCRAM-SHA-512.", isNew: true),
             SetPassword(common, "password", "Change a user's password. Existing connections stay open.", isNew: false),
             UsersApplyCommand.Create(common),
+            AccessKeysCommand.Create(common),
             Delete(common),
         };
 
@@ -53,7 +54,7 @@ internal static class UsersCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Delete a user's credentials. LogCluster also closes the user's connections. ACLs, quotas and tokens are not deleted.",
+            "Delete a user's password and access keys. LogCluster also closes its connections. ACLs, quotas and tokens are not deleted.",
             "logctl users delete alice --execute"
         )
         {
