@@ -20,6 +20,8 @@ public sealed record GroupStatusText(string Sentence, string? Next)
         var since = Units.Duration((group.AtMs - status.SinceMs) / 1000.0);
         var (rest, next) = status.Condition switch
         {
+            Condition.Held when diagnosed.Description.IsBroadcasting => ("is paused", $"groups resume {name}"),
+            _ when diagnosed.Description.IsBroadcasting => ("is broadcasting, so only its members know their offsets and lag", null),
             Condition.Stopped => ($"has no members, and {unread} unread", null),
             Condition.Healthy => ("is healthy", null),
             Condition.IdleMembers => (

@@ -11,14 +11,14 @@ internal static class GroupDescriptions
     /// <summary>The first version in which an unknown group is an error (KIP-1043).</summary>
     private const short GroupNotFoundVersion = 6;
 
-    public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry) =>
+    public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry, ListGroupsRequest request) =>
         entry.Group is { } group
             ? new()
             {
                 GroupId = group.Id,
                 ProtocolType = group.ListedProtocolType,
                 GroupState = group.StateName,
-                GroupType = group.Type,
+                GroupType = request.WantsOwnTypes && group is ClassicGroup { IsRocketMq: true } ? ConsumerProtocol.RocketMq : group.Type,
             }
             : null;
 
@@ -39,7 +39,7 @@ internal static class GroupDescriptions
             GroupId = groupId,
             GroupState = group.State.ToString(),
             ProtocolType = group.ProtocolType ?? "",
-            ProtocolData = isStable ? group.Protocol ?? "" : "",
+            ProtocolData = isStable || group.IsRocketMq ? group.Protocol ?? "" : "",
             Members =
             [
                 .. group.Members.Select(member => new DescribeGroupsResponse.DescribedGroupMember

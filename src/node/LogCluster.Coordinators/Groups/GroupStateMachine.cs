@@ -171,7 +171,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     /// <summary>Lists the groups that match the request. The reply waits until all applied records are committed.</summary>
     public Decision<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)> List(ListGroupsRequest request)
     {
-        var listed = _table.All.Select(GroupDescriptions.Listed).OfType<ListGroupsResponse.ListedGroup>();
+        var listed = _table.All.Select(entry => GroupDescriptions.Listed(entry, request)).OfType<ListGroupsResponse.ListedGroup>();
         return (ErrorCode.None, listed.Where(group => GroupDescriptions.Matches(group, request)).ToList());
     }
 

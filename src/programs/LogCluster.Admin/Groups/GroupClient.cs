@@ -116,7 +116,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         {
             // Before version 6 an unknown group is described as dead.
             if (group.ErrorCode == ErrorCode.None && (group.GroupState != "Dead" || group.Members.Count > 0))
-                found[group.GroupId] = From(group);
+                found[group.GroupId] = group.ProtocolData == ConsumerProtocol.RocketMq ? FromRocketMq(group) : From(group);
             else if (group.ErrorCode is ErrorCode.None or ErrorCode.GroupIdNotFound)
                 notClassic.Add(group.GroupId);
             else
@@ -173,7 +173,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
         while (true)
         {
-            using var response = await connection.SendAsync(new ListGroupsRequest());
+            using var response = await connection.SendAsync(new ListGroupsRequest { WantsOwnTypes = true });
             if (response.Body.ErrorCode == ErrorCode.CoordinatorLoadInProgress && !delay.IsOver)
             {
                 await delay.WaitAsync();
@@ -238,6 +238,15 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             ]
         );
 
+    private static GroupDescription FromRocketMq(DescribeGroupsResponse.DescribedGroup group)
+    {
+        var isBroadcasting = group.Members.Count > 0 && group.Members.TrueForAll(member => DataOf(member) is { IsBroadcasting: true });
+        return From(group) with { Type = ConsumerProtocol.RocketMq, Protocol = isBroadcasting ? GroupDescription.Broadcasting : "clustering" };
+
+        static RocketMqMemberData? DataOf(DescribeGroupsResponse.DescribedGroupMember member) =>
+            VersionPrefix.Decode<RocketMqMemberData>(ConsumerProtocol.ReadAssignment(member.MemberAssignment)?.UserData ?? default);
+    }
+
     public async Task DeleteAsync(string group)
     {
         var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
@@ -255,7 +264,9 @@ public sealed record GroupInfo(string Group, string ProtocolType, string State, 
 /// <summary>State and members of a group.</summary>
 public sealed record GroupDescription(string Group, string State, string ProtocolType, string Protocol, IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>The protocol of the group: classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
+    internal const string Broadcasting = "broadcasting";
+
+    /// <summary>The protocol of the group: classic, consumer (KIP-848), streams (KIP-1071), share (KIP-932) or rocketmq.</summary>
     public string Type { get; init; } = "classic";
 
     /// <summary>The group epoch, which increases when members or subscriptions change; null for a classic group.</summary>
@@ -278,6 +289,11 @@ public sealed record GroupDescription(string Group, string State, string Protoco
         Members.Where(member => member.Target is { } target && member.Partitions!.Except(target).Any());
 
     public bool IsQueue => Type == "share";
+
+    public bool IsRocketMq => Type == ConsumerProtocol.RocketMq;
+
+    /// <summary>Whether each member is a RocketMQ consumer that reads all queues and stores its offsets locally.</summary>
+    public bool IsBroadcasting => IsRocketMq && Protocol == Broadcasting;
 
     /// <summary>Whether the group only stores redrive progress in its offsets, and has no consumers.</summary>
     public bool IsRedriveLedger => Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);

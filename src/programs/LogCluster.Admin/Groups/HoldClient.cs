@@ -53,6 +53,8 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
     {
         if (await groups.FindAsync(group) is not { IsActive: true } active)
             return;
+        if (active.IsBroadcasting)
+            throw new AdminException($"Cannot change the offsets of group {group}, because broadcasting consumers store them locally.");
         var known = await notes.FetchAsync(group);
         if (known is { IsHeld: true })
             await WaitForPauseAsync(group);
@@ -78,7 +80,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
             if (delay.IsOver)
                 throw new AdminException(
                     $"Group {group} is paused, but a member still has partitions. Stop the unresponsive member, or wait for its "
-                        + "max.poll.interval.ms: "
+                        + "timeout (max.poll.interval.ms in Kafka clients): "
                         + Excerpt.OfNames([
                             .. (await groups.DescribeAsync(group))
                                 .Members.Where(member => member.Partitions?.Count > 0)

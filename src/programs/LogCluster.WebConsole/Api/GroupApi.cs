@@ -193,7 +193,7 @@ internal static class GroupApi
         (await new ManagementClient(admin.Cluster).StorageAsync()).Find(queue => queue.Group == group)?.Name;
 }
 
-/// <summary>A group with its lag and its status. The type is classic, consumer, streams or share.</summary>
+/// <summary>A group with its lag and its status. The type is classic, consumer, streams, share or rocketmq.</summary>
 public sealed record GroupRow(
     string Name,
     string Type,

@@ -44,6 +44,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
             Client = new()
             {
                 Id = stored.Id,
+                IsBroadcasting = data.IsBroadcasting,
                 Subscriptions = [.. topics.Select(topic => new RocketMqGroup.Subscription { Topic = topic })],
             },
             Queues = [.. assignment.Partitions().Select(one => new RocketMqGroup.Queue { Topic = one.Topic, Partition = one.Partition })],
@@ -72,7 +73,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
     public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused)
     {
         var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
-        var data = new RocketMqMemberData { User = user, IsConnected = IsConnected };
+        var data = new RocketMqMemberData { User = user, IsConnected = IsConnected, IsBroadcasting = Client?.IsBroadcasting == true };
         foreach (var (queue, held) in Locks)
             data.Locks.Add(
                 new()

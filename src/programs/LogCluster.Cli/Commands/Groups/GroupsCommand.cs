@@ -40,7 +40,7 @@ internal static class GroupsListCommand
         "Reconciling",
         "NotReady",
     ];
-    private static readonly string[] Types = ["classic", "consumer", "share", "streams"];
+    private static readonly string[] Types = ["classic", "consumer", "share", "streams", "rocketmq"];
 
     public static LogctlCommand Create(CommonOptions common)
     {
