@@ -168,6 +168,14 @@ amqp:
   # The type of that Service: ClusterIP, NodePort or LoadBalancer.
   service: ClusterIP
 
+rocketmq:
+  # The name of the listener whose TLS and users RocketMQ clients get, at the Service NAME-rocketmq on port 9876. Empty for no RocketMQ.
+  listener: ""
+  # The type of that Service: ClusterIP, NodePort or LoadBalancer.
+  service: ClusterIP
+  # The broker address in routes, as host:port, for clients outside Kubernetes. Empty for the name of the Service.
+  address: ""
+
 schemaRegistry:
   # Serves the schema registry at the Service NAME-schemas, on port 8081. It requires authentication if any listener does.
   enabled: false

@@ -33,6 +33,16 @@ conflict checks all use this list. Each entry has these fields:
   "reserved" (list 5671 5672 15671 15672) "title" "AMQP" "reservedText" "the RabbitMQ ports") -}}
 {{- end -}}
 
+{{- with (.Values.rocketmq).listener -}}
+{{- $tls := false -}}
+{{- range $.Values.listeners }}{{ if eq .name $.Values.rocketmq.listener }}{{ $tls = .tls }}{{ end }}{{ end -}}
+{{- $address := $.Values.rocketmq.address | default (printf "%s-rocketmq.%s.svc:9876" (include "logcluster.name" $) $.Release.Namespace) -}}
+{{- $features = append $features (dict
+  "name" "rocketmq" "type" ($.Values.rocketmq.service | default "ClusterIP") "ports" (dict "rocketmq" 9876) "tls" $tls
+  "settings" (dict "rocketmq.listeners" (printf "%s://:9876" (upper .)) "rocketmq.advertised.address" $address)
+  "reserved" (list 9876) "title" "RocketMQ" "reservedText" "port 9876") -}}
+{{- end -}}
+
 {{- toJson $features -}}
 {{- end }}
 

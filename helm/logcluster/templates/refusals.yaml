@@ -200,6 +200,14 @@
 {{- if and (or (.Values.amqp).listener (.Values.amqp).management) (not (has (.Values.amqp.listener | default "") $listenerNames)) }}
 {{- fail "amqp.listener does not match any listener. Set it to a name from listeners." }}
 {{- end }}
+{{- with (.Values.rocketmq).listener }}
+{{- if not (has . $listenerNames) }}
+{{- fail "rocketmq.listener does not match any listener. Set it to a name from listeners." }}
+{{- end }}
+{{- if and (ne ($.Values.rocketmq.service | default "ClusterIP") "ClusterIP") (not $.Values.rocketmq.address) }}
+{{- fail "rocketmq.service exposes the Service, but routes would contain its internal name. Set rocketmq.address to its external host:port." }}
+{{- end }}
+{{- end }}
 {{- with .Values.bucket }}
 {{- if contains "@" (.url | default "") }}
 {{- fail "bucket.url contains credentials, which would be exposed in a ConfigMap. Store them in a Secret, and set bucket.secret to its name." }}

@@ -11,6 +11,7 @@ public static class LogClusterBuilderExtensions
     private const int InternalPort = 19092;
     private const int AmqpPort = 5672;
     private const int ManagementPort = 15672;
+    private const int RocketMqPort = 9876;
     private const int RegistryPort = 8081;
     private const int ConsolePort = 9292;
     private const string ConsoleEndpoint = "console";
@@ -107,6 +108,33 @@ public static class LogClusterBuilderExtensions
             .WithEnvironment("LOGCLUSTER_AMQP_MANAGEMENT_LISTENER", $"0.0.0.0:{Text(ManagementPort)}");
         // It inherits the health check of its parent. With the same check twice, it would never become healthy.
         return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node));
+    }
+
+    /// <summary>
+    /// Enables the listener for RocketMQ clients. Call it once. In a local run, routes contain the port on the host, so clients must run on
+    /// the host and not in containers.
+    /// </summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="name">The name of the new resource, and of its connection string.</param>
+    /// <param name="port">The port on the host, such as 9876; null for a free one.</param>
+    /// <returns>A resource whose connection string is the name server address.</returns>
+    public static IResourceBuilder<LogClusterRocketMqResource> AddRocketMq(
+        this IResourceBuilder<LogClusterResource> builder,
+        [ResourceName] string name,
+        int? port = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        var resource = new LogClusterRocketMqResource(name, builder.Resource);
+        builder
+            .WithEndpoint(port, RocketMqPort, name: LogClusterRocketMqResource.EndpointName)
+            .WithEnvironment("LOGCLUSTER_ROCKETMQ_LISTENERS", $"PLAINTEXT://:{Text(RocketMqPort)}")
+            .WithEnvironment(context =>
+                context.EnvironmentVariables["LOGCLUSTER_ROCKETMQ_ADVERTISED_ADDRESS"] = context.ExecutionContext.IsRunMode
+                    ? $"localhost:{Text(builder.GetEndpoint(LogClusterRocketMqResource.EndpointName).Port)}"
+                    : resource.ConnectionStringExpression
+            );
+        return builder.ApplicationBuilder.AddResource(resource);
     }
 
     /// <summary>Enables the schema registry on the endpoint <c>schemas</c>. Call it once.</summary>

@@ -3,6 +3,7 @@ using LogCluster.Broker.Modules;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Node.Settings;
+using LogCluster.RocketMq;
 using LogCluster.Rules;
 
 namespace LogCluster.Broker;
@@ -12,6 +13,9 @@ public static class BrokerNodeExtensions
 {
     /// <summary>The listener kind of RabbitMQ and JMS clients.</summary>
     public static ListenerKind AmqpListener => AmqpModule.Listener;
+
+    /// <inheritdoc cref="RocketMqModule.Listener"/>
+    public static ListenerKind RocketMqListener => RocketMqModule.Listener;
 
     /// <summary>Returns the AMQP listeners and their bound addresses; empty until startup completes.</summary>
     public static IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses(this BrokerNode node) => node.AddressesOf(AmqpListener);

@@ -140,6 +140,15 @@ internal static class Program
             commandLine.ConfigFile,
             Environment.GetEnvironmentVariables(),
             [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments],
-            out fault
+            out fault,
+            isPortFree: commandLine.Command == "serve" ? CheckOptionalPort : null
         );
+
+    private static bool CheckOptionalPort(int port)
+    {
+        if (DevPorts.IsFree(port, host: "0.0.0.0"))
+            return true;
+        Console.Error.WriteLine($"Warning: the node does not open the optional port {port}, because it is in use.");
+        return false;
+    }
 }

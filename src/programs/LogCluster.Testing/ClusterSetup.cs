@@ -81,6 +81,7 @@ internal sealed class ClusterSetup
         options switch
         {
             { NodeCount: < 1 or > NodeCountMax } => $"NodeCount is {options.NodeCount}, but must be between 1 and {NodeCountMax}.",
+            { RocketMqPort: < 0 or > ushort.MaxValue } => $"RocketMqPort is {options.RocketMqPort}, but must be between 0 and 65535.",
             { SuperUser: { } name } when !options.Users.ContainsKey(name) => $"The super user {name} is not among the users.",
             { HostForContainers: { } host } when Uri.CheckHostName(host) is not (UriHostNameType.Dns or UriHostNameType.IPv4) =>
                 $"HostForContainers is \"{host}\", but must be a name or an IPv4 address, without a port.",

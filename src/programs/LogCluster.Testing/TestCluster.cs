@@ -78,7 +78,8 @@ public sealed class TestCluster : IAsyncDisposable
         {
             for (var id = 1; id <= options.NodeCount; id++)
             {
-                var machine = new Machine(id, cluster._clock, servesContainers: options.HostForContainers is not null);
+                var nameServer = new ReservedPort(Machine.Sockets, port: id == 1 ? options.RocketMqPort : 0);
+var machine = new Machine(id, cluster._clock, servesContainers: options.HostForContainers is not null, nameServer);
                 machines.Add(machine);
                 cluster._nodes.Add(
                     new(machine, () => new(machine, machines, cluster._setup.OfNode(machine, machines), new(machine, log)), options.Timeout)
@@ -132,6 +133,20 @@ public sealed class TestCluster : IAsyncDisposable
             _setup.AddressForContainers((node ?? _nodes[0]).Machine.Protocols[BrokerNodeExtensions.AmqpListener].ForContainers),
             user
         );
+
+    /// <summary>
+    /// The <c>namesrvAddr</c> for RocketMQ clients, such as <c>127.0.0.1:40127;127.0.0.1:40133</c>. In a cluster with users, the access key
+    /// is a user name, and the secret key is its password.
+    /// </summary>
+    public string RocketMqNameServers => string.Join(';', NameServerPorts.Select(ports => ports.Local.Address));
+
+    /// <summary>The equivalent of <see cref="RocketMqNameServers"/> for a client in a container.</summary>
+    /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
+    public string RocketMqNameServersForContainers =>
+        string.Join(';', NameServerPorts.Select(ports => _setup.AddressForContainers(ports.ForContainers)));
+
+    private IEnumerable<(ReservedPort Local, ReservedPort? ForContainers)> NameServerPorts =>
+        _nodes.Select(node => node.Machine.Protocols[BrokerNodeExtensions.RocketMqListener]);
 
     /// <summary>Creates a topic. Without this call, the first producer creates it with one partition.</summary>
     /// <param name="name">The name of the topic.</param>

@@ -24,10 +24,16 @@ public sealed class TestClusterOptions
     public string? SuperUser { get; init; }
 
     /// <summary>
-    /// The name under which containers reach this computer, such as <c>host.docker.internal</c>. Each node then opens two more ports, on
+    /// The name under which containers reach this computer, such as <c>host.docker.internal</c>. Each node then opens more ports, on
     /// all IPv4 addresses, so other computers may reach them too. Null, the default, keeps the cluster on loopback.
     /// </summary>
     public string? HostForContainers { get; init; }
+
+    /// <summary>
+    /// The first node's RocketMQ name server port. Set 9876 for code that connects to <c>localhost:9876</c>; startup fails if the port is
+    /// in use. The default, 0, selects a free port, so that tests can run in parallel.
+    /// </summary>
+    public int RocketMqPort { get; init; }
 
     /// <summary>
     /// Settings of every node, as in Kafka's <c>server.properties</c>. The cluster chooses ids, roles, listeners and voters itself.

@@ -17,15 +17,17 @@ internal static class ConfigSources
     /// <paramref name="fault"/> to the error message.
     /// </summary>
     /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
+    /// <param name="isPortFree">Whether an optional port can be opened; null assumes so.</param>
     public static NodeConfig? Load(
         string? file,
         IDictionary environment,
         IEnumerable<string> assignments,
         out string? fault,
-        Func<string, bool>? exists = null
+        Func<string, bool>? exists = null,
+        Func<int, bool>? isPortFree = null
     )
     {
-        var images = new ContainerImages(environment, exists ?? Path.Exists);
+        var images = new ContainerImages(environment, exists ?? Path.Exists, isPortFree ?? (_ => true));
         var values = new List<ConfigValue>();
         file ??= environment["LOGCLUSTER_CONFIG"] as string ?? images.MountedFile;
         try

@@ -9,13 +9,20 @@ namespace LogCluster.Server.Configuration;
 /// the node cannot provide the requested behavior, it refuses to start.
 /// </summary>
 /// <param name="exists">Whether a file or directory exists.</param>
-internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists)
+/// <param name="isPortFree">Whether an optional port can be opened. A container may share the network of its host.</param>
+internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists, Func<int, bool> isPortFree)
 {
     /// <summary>The cluster id that the Apache Kafka image uses if CLUSTER_ID is not set.</summary>
     private const string ApacheClusterId = "5L6g3nShT-eMCtK--X86sw";
 
+    /// <summary>The RocketMQ port that our image opens beside the default Kafka listener, which accepts any client too.</summary>
+    private const int NameServerPort = 9876;
+
     private const string OwnData = "data/meta.properties";
     private const string ClientAuthKey = "ssl.client.auth";
+
+    /// <summary>The settings with which an operator chooses the node's ports or their security.</summary>
+    private static readonly string[] ListenerKeys = ["listeners", "listener.security.protocol.map", "process.roles"];
 
     /// <summary>The environment variables that may have the cluster id, in the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
@@ -86,6 +93,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             added.Add(Default("logcluster.cluster.id", ApacheClusterId));
         if (!IsGiven("listeners") && ofKafka.FindLast(value => value.Key == "advertised.listeners") is { } advertised)
             added.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value!) });
+        else if (Text("LOGCLUSTER_CONTAINER") == "true" && !Array.Exists(ListenerKeys, IsGiven) && isPortFree(NameServerPort))
+            added.Add(Default("rocketmq.listeners", $"PLAINTEXT://:{NameServerPort}"));
         if (JaasFile.PathIn(Text(JaasFile.Variable)) is { } jaasFile)
             added.Add(new ConfigValue(JaasFile.Key, jaasFile, ConfigSource.StaticBroker, JaasFile.Variable));
         if (IsBitnami)

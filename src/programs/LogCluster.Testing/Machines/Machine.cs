@@ -7,7 +7,8 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>The parts of a node that survive a kill: its ports, disk and network connectivity. Thread-safe.</summary>
-internal sealed class Machine(int id, WallClock clock, bool servesContainers) : IDisposable
+/// <param name="nameServer">The port for RocketMQ clients. The caller reserves it first, because a fixed port may be in use.</param>
+internal sealed class Machine(int id, WallClock clock, bool servesContainers, ReservedPort nameServer) : IDisposable
 {
     private volatile bool _isCutOff;
 
@@ -25,7 +26,7 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
     public IReadOnlyDictionary<ListenerKind, (ReservedPort Local, ReservedPort? ForContainers)> Protocols { get; } =
         NodeModules
             .Default.Listeners.Where(kind => !kind.IsHttp)
-            .ToDictionary(kind => kind, _ => (new ReservedPort(Sockets), ReserveForContainers(servesContainers)));
+            .ToDictionary(kind => kind, kind => (kind == BrokerNodeExtensions.RocketMqListener ? nameServer : new ReservedPort(Sockets), ReserveForContainers(servesContainers)));
 
     public ReservedPort ForBrokers { get; } = new(Sockets);
 

@@ -12,9 +12,9 @@ internal sealed class ReservedPort : IDisposable
     private readonly IFrameListener _socket;
     private volatile Listener? _listener;
 
-    public ReservedPort(INetwork network, string host = "127.0.0.1")
+    public ReservedPort(INetwork network, string host = "127.0.0.1", int port = 0)
     {
-        _socket = network.Listen(new PeerAddress(host, 0));
+        _socket = network.Listen(new PeerAddress(host, port));
         _ = AcceptAsync();
     }
 
