@@ -42,14 +42,25 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, C
         return Command.Success();
     }
 
-    /// <summary>Handles request 38. After an error, clients keep their queues.</summary>
+    /// <summary>
+    /// Handles request 38. After an error or an empty list, clients keep their queues and retry. A starting client gets the empty list,
+    /// because ali-ons never consumes if its first request fails.
+    /// </summary>
     public async Task<Command> ListAsync(Request request)
     {
-        var view = await groups.Enter(request, Names.KafkaGroup(request.Command["consumerGroup"])).FlushAsync();
-        List<string> members = view.IsPaused ? [PausedMember] : view.ClientIds;
-        return members.Count > 0
-            ? JsonBodies.Respond(new() { ["consumerIdList"] = members.ToJson() })
-            : throw new RemotingException(ResponseCode.SystemError, "The group has no members yet.");
+        var group = groups.Enter(request, Names.KafkaGroup(request.Command["consumerGroup"]));
+        List<string> members;
+        try
+        {
+            var view = await group.FlushAsync();
+            members = view.IsPaused ? [PausedMember] : view.ClientIds;
+        }
+        catch (RemotingException e) when (e.Code == ResponseCode.Unavailable && group.View is null)
+        {
+            members = [];
+        }
+
+        return JsonBodies.Respond(new() { ["consumerIdList"] = members.ToJson() });
     }
 
     /// <summary>Handles request 41.</summary>
