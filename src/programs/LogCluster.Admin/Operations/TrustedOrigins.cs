@@ -71,6 +71,7 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
 
     private bool IsNamedAfter(string origin) =>
         deadLetterTopic == $"dlq.{origin}"
+        || (RocketMqTopics.IsRetry(origin) && deadLetterTopic == RocketMqTopics.GroupOf(origin) + RocketMqTopics.DeadLetterSuffix)
         || (
             deadLetterTopic.StartsWith(origin, StringComparison.Ordinal)
             && deadLetterTopic[origin.Length..] is ".dlq" or "-dlq" or ".DLT" or "-dlt"
