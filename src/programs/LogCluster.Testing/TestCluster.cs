@@ -79,7 +79,7 @@ public sealed class TestCluster : IAsyncDisposable
             for (var id = 1; id <= options.NodeCount; id++)
             {
                 var nameServer = new ReservedPort(Machine.Sockets, port: id == 1 ? options.RocketMqPort : 0);
-var machine = new Machine(id, cluster._clock, servesContainers: options.HostForContainers is not null, nameServer);
+                var machine = new Machine(id, cluster._clock, servesContainers: options.HostForContainers is not null, nameServer);
                 machines.Add(machine);
                 cluster._nodes.Add(
                     new(machine, () => new(machine, machines, cluster._setup.OfNode(machine, machines), new(machine, log)), options.Timeout)

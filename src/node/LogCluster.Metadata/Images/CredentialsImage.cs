@@ -51,7 +51,7 @@ public sealed record CredentialsImage
                         new(set.Salt.ToArray(), set.StoredKey.ToArray(), set.ServerKey.ToArray(), set.Iterations)
                         {
                             RabbitHash = set.RabbitHash.ToArray(),
-AccessKeys = [.. set.AccessKeys.Select(key => new AccessKey(key.Id, key.Secret, key.CreatedMs))],
+                            AccessKeys = [.. set.AccessKeys.Select(key => new AccessKey(key.Id, key.Secret, key.CreatedMs))],
                         }
                     )
             ),
@@ -75,7 +75,15 @@ AccessKeys = [.. set.AccessKeys.Select(key => new AccessKey(key.Id, key.Secret, 
             ServerKey = credential.ServerKey,
             Iterations = credential.Iterations,
             RabbitHash = credential.RabbitHash,
-AccessKeys = [.. credential.AccessKeys.Select(key => new UserScramCredentialRecord.StoredAccessKey { Id = key.Id, Secret = key.Secret, CreatedMs = key.CreatedMs })],
+            AccessKeys =
+            [
+                .. credential.AccessKeys.Select(key => new UserScramCredentialRecord.StoredAccessKey
+                {
+                    Id = key.Id,
+                    Secret = key.Secret,
+                    CreatedMs = key.CreatedMs,
+                }),
+            ],
         };
 
     private ImmutableSortedDictionary<sbyte, ScramCredential> Of(string user) =>

@@ -241,7 +241,11 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     private static GroupDescription FromRocketMq(DescribeGroupsResponse.DescribedGroup group)
     {
         var isBroadcasting = group.Members.Count > 0 && group.Members.TrueForAll(member => DataOf(member) is { IsBroadcasting: true });
-        return From(group) with { Type = ConsumerProtocol.RocketMq, Protocol = isBroadcasting ? GroupDescription.Broadcasting : "clustering" };
+        return From(group) with
+        {
+            Type = ConsumerProtocol.RocketMq,
+            Protocol = isBroadcasting ? GroupDescription.Broadcasting : "clustering",
+        };
 
         static RocketMqMemberData? DataOf(DescribeGroupsResponse.DescribedGroupMember member) =>
             VersionPrefix.Decode<RocketMqMemberData>(ConsumerProtocol.ReadAssignment(member.MemberAssignment)?.UserData ?? default);

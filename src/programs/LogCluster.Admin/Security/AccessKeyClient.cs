@@ -19,7 +19,12 @@ public sealed class AccessKeyClient(Cluster cluster)
 
     private async Task AlterAsync(string verb, string user, string id, string? secret)
     {
-        var change = new AccessKeyChange { User = user, Id = id, Secret = secret };
+        var change = new AccessKeyChange
+        {
+            User = user,
+            Id = id,
+            Secret = secret,
+        };
         Require(await cluster.CallAnyAsync(RpcCalls.AlterAccessKey, change), $"{verb} the access key");
     }
 
@@ -27,5 +32,8 @@ public sealed class AccessKeyClient(Cluster cluster)
         where T : class =>
         result.IsSuccess
             ? result.Response
-            : throw new AdminException($"Cannot {action}: {(result.Error.Message ?? result.Code.Describe()).TrimEnd('.')}.") { Error = result.Code };
+            : throw new AdminException($"Cannot {action}: {(result.Error.Message ?? result.Code.Describe()).TrimEnd('.')}.")
+            {
+                Error = result.Code,
+            };
 }

@@ -21,7 +21,18 @@ internal sealed class AccessKeyModule : INodeModule
     }
 
     private static AccessKeyList List(CredentialsImage credentials) =>
-        new() { Keys = [.. credentials.AccessKeys.Select(owned => new AccessKeyList.ListedKey { User = owned.User, Id = owned.Key.Id, CreatedMs = owned.Key.CreatedMs })] };
+        new()
+        {
+            Keys =
+            [
+                .. credentials.AccessKeys.Select(owned => new AccessKeyList.ListedKey
+                {
+                    User = owned.User,
+                    Id = owned.Key.Id,
+                    CreatedMs = owned.Key.CreatedMs,
+                }),
+            ],
+        };
 
     /// <summary>Passes a change to the controller, and waits until this node has applied it.</summary>
     private static async Task<RpcResult<EmptyMessage>> AlterAsync(ModuleHost host, AccessKeyChange change, RpcContext context)
@@ -44,7 +55,9 @@ internal sealed class AccessKeyModule : INodeModule
 
         var summary = $"{(isNew ? "created" : "revoked")} the access key {change.Id} of user/{change.User}";
         services.Authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, summary);
-        await services.Metadata.WaitUntilAsync(image => image.Credentials.AccessKeysOf(change.User).Any(key => key.Id == change.Id) == isNew);
+        await services.Metadata.WaitUntilAsync(image =>
+            image.Credentials.AccessKeysOf(change.User).Any(key => key.Id == change.Id) == isNew
+        );
         return new EmptyMessage();
     }
 }

@@ -26,7 +26,14 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers, Re
     public IReadOnlyDictionary<ListenerKind, (ReservedPort Local, ReservedPort? ForContainers)> Protocols { get; } =
         NodeModules
             .Default.Listeners.Where(kind => !kind.IsHttp)
-            .ToDictionary(kind => kind, kind => (kind == BrokerNodeExtensions.RocketMqListener ? nameServer : new ReservedPort(Sockets), ReserveForContainers(servesContainers)));
+            .ToDictionary(
+                kind => kind,
+                kind =>
+                    (
+                        kind == BrokerNodeExtensions.RocketMqListener ? nameServer : new ReservedPort(Sockets),
+                        ReserveForContainers(servesContainers)
+                    )
+            );
 
     public ReservedPort ForBrokers { get; } = new(Sockets);
 

@@ -73,7 +73,12 @@ internal sealed class RocketMqMember(string id, string user, string host)
     public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused)
     {
         var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
-        var data = new RocketMqMemberData { User = user, IsConnected = IsConnected, IsBroadcasting = Client?.IsBroadcasting == true };
+        var data = new RocketMqMemberData
+        {
+            User = user,
+            IsConnected = IsConnected,
+            IsBroadcasting = Client?.IsBroadcasting == true,
+        };
         foreach (var (queue, held) in Locks)
             data.Locks.Add(
                 new()

@@ -31,7 +31,11 @@ internal static class AccessKeysCommand
     {
         var name = new Argument<string>("user") { Description = "The SCRAM user whose permissions and quotas apply." };
         var chosenId = Parameter.WithValue<string?>("--id", "ID", "The access key, such as one from RocketMQ. Default: a random id.");
-        var file = Parameter.WithValue<string?>("--secret-file", "FILE", "Read the secret from this file; - is stdin. Default: a random secret.");
+        var file = Parameter.WithValue<string?>(
+            "--secret-file",
+            "FILE",
+            "Read the secret from this file; - is stdin. Default: a random secret."
+        );
         return new LogctlCommand(
             "create",
             "Create an access key that does not expire, and print its secret once.",
@@ -60,7 +64,11 @@ internal static class AccessKeysCommand
     private static LogctlCommand Revoke(CommonOptions common)
     {
         var (id, execute) = (new Argument<string>("id") { Description = "The access key." }, ExecuteOption.Create());
-        return new LogctlCommand("revoke", "Delete an access key, and close its connections.", "logctl users keys revoke orders-app --execute")
+        return new LogctlCommand(
+            "revoke",
+            "Delete an access key, and close its connections.",
+            "logctl users keys revoke orders-app --execute"
+        )
         {
             id,
             execute,
