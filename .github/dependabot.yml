@@ -18,7 +18,7 @@ updates:
         patterns: ["*"]
         update-types: [minor, patch]
   - package-ecosystem: maven
-    directories: [/docs/examples/amqp10]
+    directories: [/docs/examples/amqp10, /docs/examples/rocketmq]
     schedule:
       interval: monthly
     groups:

@@ -63,6 +63,9 @@ jobs:
       - name: Fetch the JMS clients
         if: matrix.target == 'ci-long'
         run: apt-get install -y --no-install-recommends maven && mvn --batch-mode -f docs/examples/amqp10
+      - name: Fetch the RocketMQ clients
+        if: matrix.target == 'ci-long'
+        run: mvn --batch-mode -f docs/examples/rocketmq
       - name: Test
         env:
           TARGET: ${{ matrix.target }}

@@ -102,4 +102,17 @@ public sealed class ContainerImagesTests
     [InlineData("KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH", "sasl")]
     public void A_variable_of_Bitnami_reaches_its_listener(string variable, string listener) =>
         Assert.Equal("required", Load($"{variable}=required", "", out _)!.OfListeners[$"listener.name.{listener}.ssl.client.auth"].Value);
+
+    [Theory]
+    [InlineData("KAFKA_NUM_PARTITIONS=2", true, 1)]
+    [InlineData("KAFKA_NUM_PARTITIONS=2", false, 0)]
+    [InlineData("LOGCLUSTER_ROCKETMQ_LISTENERS=", true, 0)]
+    [InlineData("KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:9092", true, 0)]
+    [InlineData("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092", true, 0)]
+    public void Our_image_serves_RocketMQ_only_with_the_default_listener_and_a_free_port(string variable, bool isFree, int count)
+    {
+        var environment = EnvironmentSettingsTests.Environment(["LOGCLUSTER_CONTAINER=true", variable]);
+        var config = BrokerNode.Check(ConfigSources.Load(null, environment, [], out _, _ => false, _ => isFree)!, "/");
+        Assert.Equal(Enumerable.Repeat("PLAINTEXT://:9876", count), config.List("rocketmq.listeners"), StringComparer.Ordinal);
+    }
 }

@@ -57,6 +57,21 @@ public sealed class DevTests : IDisposable
     }
 
     [Fact]
+    public async Task A_busy_RocketMQ_port_is_a_warning()
+    {
+        var port = RunningNodes.FreePorts();
+        var nameServer = port + 9876 - 9092;
+        using var taken = new TcpListener(IPAddress.Loopback, nameServer);
+        taken.Start();
+        using var dev = new RunningNodes(_directory, $"logcluster dev --port {port} --nodes 2");
+        await dev.ExpectAsync($"node 1 serves no RocketMQ clients, because port {nameServer}");
+        await dev.ExpectAsync($"RocketMQ clients use the name server localhost:{nameServer + 1}");
+        using var client = new TcpClient("127.0.0.1", nameServer + 1);
+        dev.PressControlC();
+        Assert.Equal(0, await dev.EndAsync());
+    }
+
+    [Fact]
     public async Task A_busy_port_for_AMQP_is_a_warning_and_the_next_node_serves_the_next_port()
     {
         const int AmqpOffset = 5672 - 9092;

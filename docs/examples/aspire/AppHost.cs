@@ -1,6 +1,7 @@
 var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions { Args = args, DisableDashboard = true });
 var kafka = builder.AddLogCluster("kafka").WithTopic("orders", partitions: 6).WithSchemaRegistry();
 var rabbit = kafka.AddAmqp("rabbit");
+kafka.AddRocketMq("rocketmq");
 if (builder.Configuration["OIDC_ISSUER"] is { } issuer)
     kafka.WithConsoleLogin(issuer, clientId: "logcluster");
 

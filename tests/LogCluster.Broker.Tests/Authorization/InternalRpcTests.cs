@@ -47,7 +47,9 @@ public sealed class InternalRpcTests
             foreach (var row in Rows)
             {
                 var count = meters.Read("logcluster.request.duration", row.Name);
-                var client = new TestRpc(row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog or RpcId.StoreAccessKey ? controller : broker);
+                var client = new TestRpc(
+                    row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog or RpcId.StoreAccessKey ? controller : broker
+                );
                 var result = await (Task<RpcResult<IMessage>>)CallAsync(client, (dynamic)row);
                 Assert.True(IsDenied(row, result), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");
                 Assert.Equal((row.Name, count + 1), (row.Name, meters.Read("logcluster.request.duration", row.Name)));

@@ -57,6 +57,8 @@ public sealed class MigrationLevelTests
             Assert.Empty(await SetLimitAsync(connection));
             var extensions = (await new TestRpc(connection).CallAsync(RpcCalls.DescribeMetadataExtensions, new())).Response;
             Assert.True(extensions is { Level: (short)ReleaseLevel.V011, CatalogEntryCount: 1, HasBackup: true });
+            var key = await new TestRpc(connection).CallAsync(RpcCalls.AlterAccessKey, new() { Secret = "requires level 3" });
+            Assert.Contains("logctl cluster finalize", key.Error?.Message, StringComparison.Ordinal);
             using var admin = cluster.OpenAdmin(1);
             var metadata = (await MigrationCheck.RunAsync(admin)).Single(check => check.Area == "metadata");
             Assert.Equal([new Finding.CatalogDropped(1, 0)], metadata.Warnings);

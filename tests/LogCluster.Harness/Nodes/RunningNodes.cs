@@ -23,7 +23,8 @@ public sealed class RunningNodes : IDisposable
     public string Output => _process.LastLines;
 
     /// <summary>A value for <c>--port</c> with free ports for three nodes, their controllers and their consoles.</summary>
-    public static int FreePorts() => Ports.Free(1, 2, 100, 101, 102, 200, 201, 202, 8081 - 9092, 8082 - 9092, 8083 - 9092);
+    public static int FreePorts() =>
+        Ports.Free(from port in (int[])[9092, 9192, 9292, 8081, 9876, 10911] from node in Enumerable.Range(0, 3) select port + node - 9092);
 
     /// <summary>Returns the next line that has this text, or null if the program ends without one.</summary>
     public async Task<string?> FindAsync(string text)

@@ -122,6 +122,18 @@ public sealed class RenderingTests
     }
 
     [HelmTheory]
+    [InlineData("", @"mine-rocketmq\.[a-z]+\.svc:9876")]
+    [InlineData(",rocketmq.service=LoadBalancer,rocketmq.address=mq:1", "mq:1")]
+    public async Task RocketMQ_routes_name_its_Service(string values, string address)
+    {
+        var objects = await RenderAsync($"rocketmq.listener=internal,networkPolicy.enabled=true{values}");
+        var settings = objects.First(one => one.Text.Contains("rocketmq.listeners=INTERNAL://:9876", StringComparison.Ordinal));
+        Assert.Matches($"rocketmq.advertised.address={address}", settings.Text);
+        Assert.Contains("port: 9876", objects.Single(one => one.Name == "mine-rocketmq").Text, StringComparison.Ordinal);
+        Assert.Contains("port: 9876", objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
+    }
+
+    [HelmTheory]
     [InlineData("false", 5672, "0.0.0.0:15672")]
     [InlineData("true", 5671, "https://0.0.0.0:15671")]
     public async Task AMQP_takes_the_TLS_of_its_listener_and_passes_the_network_policy(string tls, int port, string management)

@@ -40,6 +40,7 @@ public sealed class ConfigReferencePageTests
         "message.max.bytes",
         "authorizer.class.name",
         "amqp.listeners",
+        "rocketmq.listeners",
         "logcluster.http.listener",
         "logcluster.console.listener",
     ];
@@ -61,6 +62,7 @@ public sealed class ConfigReferencePageTests
         ("Kafka Streams groups", "group.streams"),
         ("Queues and share groups", "group.share|share|errors|queue"),
         ("AMQP and RabbitMQ compatibility", "amqp"),
+        ("RocketMQ compatibility", "rocketmq"),
         ("Transactions and idempotence", "transaction|producer"),
         ("Schema registry", "schema"),
         ("TLS and mTLS", "ssl|security"),

@@ -45,6 +45,8 @@ public sealed class ReferencePageTests
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),
+        ("", ["rocketmq.connections", "rocketmq.messages.received", "rocketmq.messages.delivered"]),
+        ("request, result", ["rocketmq.requests"]),
         ("result", ["amqp.transactions"]),
         ("operation", ["remote.transferred", "amqp.internal.requests"]),
         ("listener", ["certificate.expiration.timestamp"]),
@@ -135,6 +137,7 @@ public sealed class ReferencePageTests
         var config = NodeConfig.Of(
             ("listeners", "PLAINTEXT://127.0.0.1:0"),
             ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("rocketmq.listeners", "PLAINTEXT://127.0.0.1:0"),
             ("logcluster.remote.log.storage.url", "bucket"),
             ("schema.registry.listener", ":0")
         );
