@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
