@@ -4,7 +4,7 @@ namespace LogCluster.Interop.RocketMq;
 internal sealed class RocketMqNode(BrokerProcess process, int port) : IAsyncDisposable
 {
     /// <summary>The home directory of Java clients, which write their logs and broadcast offsets there.</summary>
-    private readonly TemporaryDirectory _home = new();
+    private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("logcluster-rocketmq-");
 
     public BrokerProcess Process => process;
 
@@ -29,7 +29,7 @@ internal sealed class RocketMqNode(BrokerProcess process, int port) : IAsyncDisp
         [
             "-XX:TieredStopAtLevel=1",
             "-XX:+UseSerialGC",
-            $"-Duser.home={_home.Path}",
+            $"-Duser.home={_home.FullName}",
             "-cp",
             $"{RocketMqFactAttribute.Libraries}/*",
             source,
@@ -39,7 +39,7 @@ internal sealed class RocketMqNode(BrokerProcess process, int port) : IAsyncDisp
     public async ValueTask DisposeAsync()
     {
         await process.DisposeAsync();
-        _home.Dispose();
+        _home.Delete(recursive: true);
     }
 
     private static async Task<RocketMqNode> StartAsync(string listener, params string[] settings)
