@@ -477,7 +477,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>Lists or pauses the running subscribers of restored topics in a shard; null if this node cannot serve it now.</summary>
     public Task<SubscriberList?> PauseSubscribersAsync(int shard, PauseSubscribersRequest request) =>
-        _shards.RunAsync(shard, (machine, _) => machine.PauseSubscribers(request), _ => null, settings.CommitTimeout, mayWrite: false);
+        _shards.RunAsync(
+            shard,
+            (machine, _) => machine.PauseSubscribers(request),
+            _ => null,
+            settings.CommitTimeout,
+            mayWrite: !request.IsPreview
+        );
 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)

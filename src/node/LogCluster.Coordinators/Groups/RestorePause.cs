@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -11,6 +12,7 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>
 /// Withholds the partitions of restored topics from a group until they become visible, so that its members discard their cached positions
 /// (decision 0043). The pause is a lease in memory. It also ends when the topics are deleted, or when the restore stops renewing it.
+/// A RocketMQ group never rebalances, so it gets an offset reset instead, and retains its members and locks.
 /// </summary>
 /// <param name="isOfWholeGroup">Whether all topics are paused. Kafka Streams requires that, because its tasks span topics.</param>
 internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
@@ -33,11 +35,11 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
             if (entry.Group is not { IsEmpty: false } group || SubscriptionOf(entry).Where(restored.Contains).ToList() is not [_, ..] read)
                 continue;
             var hasCommits = entry.CommitsEndOffset > 0;
+            // A RocketMQ consumer without offsets, such as a broadcasting one, restarts at the first record and skips nothing.
+            if (!hasCommits && group is ClassicGroup { IsRocketMq: true })
+                continue;
             if (!request.IsPreview && hasCommits && read.Exists(decision.Image.IsRestoring))
-                new RestorePause(read, group is not (ConsumerGroup or ClassicGroup { Protocol: not Holds.StreamsProtocol })).Begin(
-                    group,
-                    decision
-                );
+                Pause(group, read, decision);
             response.Groups.Add(
                 new()
                 {
@@ -52,9 +54,19 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
         return response;
     }
 
+    private static void Pause(Group group, List<string> read, GroupDecisionBuilder decision)
+    {
+        var isOfWholeGroup = group is not (ConsumerGroup or ClassicGroup { Protocol: not Holds.StreamsProtocol });
+        if (group is ClassicGroup { IsRocketMq: true })
+            RocketMqOffsets.ResetToRestored(group.Id, read, decision);
+        else
+            new RestorePause(read, isOfWholeGroup).Begin(group, decision);
+    }
+
     private static bool HasRevoked(Group group, List<string> read, GroupDecisionBuilder decision) =>
         group switch
         {
+            ClassicGroup { IsRocketMq: true } => RocketMqOffsets.HasAnnouncedRestored(group.Id, read, decision),
             ClassicGroup classic when !group.IsHeldIn(decision.Image) => Holds.HasRevoked(classic, read, decision.Timers.ElapsedMs),
             // A member may still own the partitions under the id of the deleted topic.
             ConsumerGroup modern => modern

@@ -15,6 +15,9 @@ internal static class RocketMqOffsets
     /// <summary>The time in which a tool sends one reset to all nodes.</summary>
     private const int RepeatMsMax = 5_000;
 
+    /// <summary>The time in which the nodes learn of a reset. A slower node delivers some messages twice, but skips none.</summary>
+    private const int AnnouncementMs = 2_000;
+
     /// <summary>Returns the committed offsets, without those of deleted topics.</summary>
     public static IEnumerable<RocketMqGroup.Position> PositionsOf(
         IEnumerable<(string Topic, int Partition, CommittedOffset Offset)> offsets,
@@ -85,6 +88,25 @@ internal static class RocketMqOffsets
         members.LastReset = new(request.Command, nowMs, [request.Node], request.Positions);
         return request.Positions;
     }
+
+    /// <summary>Makes the offsets of hidden, restored topics pending, so that running consumers move there. Idempotent.</summary>
+    public static void ResetToRestored(string groupId, List<string> topics, GroupDecisionBuilder decision)
+    {
+        foreach (var position in RestoredPositionsOf(groupId, topics, decision).Where(position => position.ResetId < 0))
+            Write(groupId, position, replaced: position.Offset, decision);
+        decision.Apply();
+    }
+
+    /// <summary>Returns whether the nodes have had time to learn of <see cref="ResetToRestored"/>. No client can delay this.</summary>
+    public static bool HasAnnouncedRestored(string groupId, List<string> topics, GroupDecisionBuilder decision) =>
+        RestoredPositionsOf(groupId, topics, decision)
+            .TrueForAll(one => Math.Abs(decision.TimestampMs - Find(groupId, one, decision)!.CommitTimestampMs) >= AnnouncementMs);
+
+    private static List<RocketMqGroup.Position> RestoredPositionsOf(string groupId, List<string> topics, GroupDecisionBuilder decision) =>
+        [
+            .. PositionsOf(decision.Table.Find(groupId)!.Offsets.All, decision)
+                .Where(position => topics.Contains(position.Topic) && decision.Image.IsRestoring(position.Topic)),
+        ];
 
     private static CommittedOffset? Find(string groupId, RocketMqGroup.Position position, GroupDecisionBuilder decision) =>
         decision.Table.Find(groupId)?.Offsets.Find(position.Topic, position.Partition) is { } found
