@@ -93,6 +93,11 @@ internal sealed class RestoreComparison(
             CompareQueue(queue);
         await _topics.ForEachAsync(StepSender.StepsAtOnce, topic => CompareRecordsAsync(topic.Saved, topic.Found));
         await CompareEarlierRestoresAsync();
+        plan.AddDifferences(
+            from topic in plan.Selection.ReaderTopics
+            where Contents.IsRenamed && !RestoreOrigin.IsPresent(topic.Name, topic.Id, image)
+            select $"The topic {topic.Name} is missing, and may contain failed messages of {plan.Request.Name}. Restore it separately."
+        );
         // A group with settings of its own keeps them.
         foreach (var group in Contents.GroupSettingsOf(_topics.Where(one => IsFresh(one.Saved, one.Found.Name)).Select(one => one.Saved)))
             CompareSettings(group, group.Key, isRequired: image.ConfigsOf(group.Key).IsEmpty);

@@ -12,13 +12,15 @@ namespace LogCluster.Backup.Restoring;
 /// Defines what belongs to the selected topics, queues and virtual hosts. A restore plans from this definition, and afterwards compares
 /// the cluster with it. It depends only on the restore point and the request, so a rerun expects the same. Callers must not modify it.
 /// <code>
-/// topic          records, settings, committed offsets, share group states, and the settings of those groups
+/// topic          records, settings, committed offsets, share group states, and the settings of those groups;
+///                its RocketMQ exchange; the retry topics, retry exchanges and dead-letter topics of its RocketMQ groups
 /// queue          its topics, delivery state and group settings; its virtual host; its messages in delay queues;
 ///                the exchanges and bindings that lead to it, their alternate routes, its dead-letter route,
 ///                and the policies of all of these
 /// virtual host   its name, permissions and limits; in a tenant or cluster restore also all exchanges, bindings and policies
 /// </code>
-/// A renamed queue is a copy, so it has no routes or policies. <see cref="SchemaRestore"/> selects the schemas, which are records.
+/// A renamed queue is a copy, so it has no routes or policies. A renamed topic has its exchange, but not the topics of its groups.
+/// <see cref="SchemaRestore"/> selects the schemas, which are records.
 /// </summary>
 internal sealed class RestoreContents
 {
@@ -70,7 +72,7 @@ internal sealed class RestoreContents
 
     public SavedTopology Topology { get; }
 
-    public bool IsRenamed => _request.NewName.Length > 0 && _request.NewName != _request.Name;
+    public bool IsRenamed => _selection.IsRenamed;
 
     public List<string> VirtualHosts { get; }
 
@@ -86,7 +88,14 @@ internal sealed class RestoreContents
     /// <summary>The selected topics that no queue owns.</summary>
     public IEnumerable<SavedTopic> Topics => _selection.Topics.Where(topic => !_selection.IsOfQueue(ConfigResource.Topic(topic.Name)));
 
-    public string NameOf(SavedTopic topic) => IsRenamed && _selection.Scope == RestoreScope.Topic ? _request.NewName : topic.Name;
+    public string NameOf(SavedTopic topic) =>
+        !IsRenamed || _selection.Scope != RestoreScope.Topic ? topic.Name
+        : _selection.TargetOf(topic.Name) is null ? _request.NewName
+        : _request.NewName + RocketMqTopics.ExchangeSuffix;
+
+    /// <summary>Returns the restored name of a managed RocketMQ exchange's topic; null for any other topic.</summary>
+    public string? TargetOf(SavedTopic topic) =>
+        _selection.TargetOf(topic.Name) is null ? null : RocketMqTopics.OwnerOf(NameOf(topic))?.Name;
 
     public string NameOf(QueueRecord queue) => IsRenamed ? _request.NewName : queue.Name;
 
@@ -96,6 +105,10 @@ internal sealed class RestoreContents
         from setting in _selection.Settings[ConfigResource.Topic(topic.Name)]
         where !setting.Name.EndsWith(".throttled.replicas", StringComparison.Ordinal)
         where hasTiering || !TieringPrefixes.Any(prefix => setting.Name.StartsWith(prefix, StringComparison.Ordinal))
+        // A copy of a retry or dead-letter topic under an ordinary name is an ordinary topic.
+        where
+            setting.Name != RocketMqTopics.ManagedKey
+            || RocketMqTopics.OwnerOf(NameOf(topic))?.Type == RocketMqTopics.OwnerOf(topic.Name)?.Type
         select setting;
 
     public IEnumerable<SavedPosition> PositionsOf(SavedTopic topic) => _positions[topic.Name].Where(position => Fits(position, topic));

@@ -78,7 +78,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
     {
         var image = await node.FetchImageAsync();
         var complete = topics
-            .Distinct(StringComparer.Ordinal)
+            .Union(topics.Select(name => RocketMqResources.ExchangeOf(name, image)?.Name).OfType<string>(), StringComparer.Ordinal)
             .Where(name => image.RestoreSourceOf(name) is not null && !image.IsRestoring(name));
         await node.ConfigureAsync(complete.Select(ConfigResource.Topic), (MetadataImage.RestoreSourceKey, null));
     }

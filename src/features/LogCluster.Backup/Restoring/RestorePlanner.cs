@@ -117,7 +117,10 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 throw new InvalidDataException($"{Excerpt.Of(name)} is not a valid topic name");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             var item = plan.Items[topic.Id] = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
-            PlanTopic(topic, name, item, queueId: null);
+            // A managed exchange must not deliver to another topic of the same name.
+            if (_saved.GetValueOrDefault(Selection.TargetOf(topic.Name) ?? "") is { } owner && plan.HasFailed(owner.Id))
+                (item.State, item.Problem) = (RestoreState.Failed, $"its topic {plan.Contents.NameOf(owner)} is not restored");
+            PlanTopic(topic, name, item, queueId: null, plan.Contents.TargetOf(topic));
             // The schemas are merged into an existing registry topic.
             if (item.State == RestoreState.Exists && !RestoreOrigin.IsPresent(name, topic.Id, image) && name != RegistryCall.Topic)
                 ReportConflict(item);
@@ -179,7 +182,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     }
 
     /// <summary>Plans the restore of one topic under the given name.</summary>
-    /// <param name="dueTopic">The restored name of the target topic, if this is a delay queue's exchange topic.</param>
+    /// <param name="dueTopic">The restored name of the target topic, if this is the exchange of a delay queue or of RocketMQ.</param>
     private PlannedTopic? PlanTopic(SavedTopic topic, string name, BackupResponse.RestoreItem item, Uuid? queueId, string? dueTopic = null)
     {
         item.Partitions += topic.Partitions.Count;
@@ -199,6 +202,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             && TopicConfigs.TurnsTieringOn(plan.Contents.SettingsOf(topic, hasTiering: true).Select(one => (one.Name, one.Value)))
         )
             plan.Report.Notes.Add($"This cluster has no tiered storage, so all of {name} must fit on its disks.");
+        if (settings.Exists(one => one.Name == RocketMqTopics.ManagedKey) && image.FindObstacle(ReleaseLevel.V012) is { } obstacle)
+            throw new InvalidDataException($"the RocketMQ messages in {topic.Name} cannot be restored, because {obstacle}");
         if (dueTopic is not null)
             settings.FindAll(one => one.Name == ExchangeSettings.BindingsKey).ForEach(bindings => Rebind(bindings, dueTopic));
         else if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
@@ -350,7 +355,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             ? $"this restore point lacks part of the topic {behind}. Choose an earlier one with --at"
         : null;
 
-    /// <summary>Rewrites the binding of a copied delay queue, so that due messages go to the copy's own target topic.</summary>
+    /// <summary>Rewrites the binding of a copied exchange, so that due messages go to the copy's own target topic.</summary>
     private static void Rebind(ConfigRecord bindings, string dueTopic)
     {
         bindings.Value = dueTopic;

@@ -79,6 +79,8 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
                 Differences.Add($"The last restore point before the deletion, {Show(timeMs)}, is missing, so an earlier one is used.");
         }
 
+        if (chosen.Scope == RestoreScope.Topic && chosen.TargetOf(request.Name) is { } target)
+            throw new InvalidDataException($"{request.Name} stores the pending RocketMQ messages of {target}; restore that topic instead");
         var hints = HintsOf(chosen.Deleted.Where(item => !RestoreOrigin.IsRecovered(item, node.Image)), chosen.Losses);
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
             throw new InvalidDataException(string.Join(". ", hints.Prepend($"restore point {Show(chosen.Point.TimeMs)} has no {Wanted}")));

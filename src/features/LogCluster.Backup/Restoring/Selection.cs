@@ -9,6 +9,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>
 /// The topics and queues that a request selects from a restore point. Selecting a queue also selects its topics, and vice versa.
+/// Selecting a topic also selects its managed RocketMQ topics, which follow it in <see cref="Topics"/>.
 /// </summary>
 internal sealed class Selection
 {
@@ -29,7 +30,14 @@ internal sealed class Selection
         ];
         var needed = Queues.SelectMany(TopicsOf).ToHashSet(StringComparer.Ordinal);
         Topics = point.Topics.FindAll(topic =>
-            needed.Contains(topic.Name) || (MatchesTopic(topic.Name) && !IsOfQueue(ConfigResource.Topic(topic.Name)))
+            needed.Contains(topic.Name)
+            || (MatchesTopic(topic.Name) && !IsOfQueue(ConfigResource.Topic(topic.Name)) && TargetOf(topic.Name) is null)
+        );
+        ReaderTopics = Scope == RestoreScope.Queue ? [] : FindReaderTopics();
+        Topics.AddRange(IsRenamed ? [] : ReaderTopics);
+        var targets = Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
+        Topics.AddRange(
+            point.Topics.Where(topic => TargetOf(topic.Name) is { } target && targets.Contains(target) && !targets.Contains(topic.Name))
         );
     }
 
@@ -46,6 +54,11 @@ internal sealed class Selection
     public List<SavedTopic> Topics { get; }
 
     public List<QueueRecord> Queues { get; }
+
+    /// <summary>The retry and dead-letter topics of the RocketMQ groups that consume the matching topics, unless they match too.</summary>
+    public List<SavedTopic> ReaderTopics { get; }
+
+    public bool IsRenamed => _request.NewName.Length > 0 && _request.NewName != _request.Name;
 
     /// <summary>The topics of the delay queues in the virtual hosts of the selected queues.</summary>
     public IEnumerable<SavedTopic> DelayTopics =>
@@ -68,7 +81,7 @@ internal sealed class Selection
     public IEnumerable<DeletedItem> Deleted =>
         Point.Deleted.Where(item =>
             item.VirtualHost.Length == 0 || IsWide
-                ? MatchesTopic(item.Topic)
+                ? MatchesTopic(item.Topic) && !(IsWide && item.Topic.EndsWith(RocketMqTopics.ExchangeSuffix, StringComparison.Ordinal))
                 : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
         );
 
@@ -88,6 +101,26 @@ internal sealed class Selection
 
     public bool IsOfQueue(ConfigResource resource) =>
         Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
+
+    /// <summary>Returns the topic of a managed RocketMQ exchange; null for any other topic.</summary>
+    public string? TargetOf(string topic) => OwnerOf(topic) is { Type: ResourceType.Topic } owner ? owner.Name : null;
+
+    private Resource? OwnerOf(string topic) =>
+        Settings[ConfigResource.Topic(topic)].Any(setting => setting.Name == RocketMqTopics.ManagedKey)
+            ? RocketMqTopics.OwnerOf(topic)
+            : null;
+
+    private List<SavedTopic> FindReaderTopics()
+    {
+        var names = Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
+        var readers = Point.Positions.Where(one => names.Contains(one.Topic)).Select(one => Resource.Group(one.Group)).ToHashSet();
+        return Point.Topics.FindAll(topic =>
+            OwnerOf(topic.Name) is { } owner
+            && readers.Contains(owner)
+            && !names.Contains(topic.Name)
+            && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name)
+        );
+    }
 
     private bool MatchesTopic(string name) =>
         Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !BackupKeys.Matches(_request.ExcludedTopics, name);

@@ -81,11 +81,11 @@ internal sealed class LogRestorer
         return new() { LogEndOffset = EndOffset };
     }
 
-    /// <summary>Returns the topic that receives due messages, if this log is a delay queue's exchange topic; otherwise null.</summary>
+    /// <summary>Returns the topic that receives due messages, if this is a delay queue's or RocketMQ exchange; otherwise null.</summary>
     private string? FindDueTopic()
     {
         var topic = ConfigResource.Topic(_partition.TopicPartition.Topic);
-        return QueueResources.QueueIdOf(topic, _node.Image) is null
+        return QueueResources.QueueIdOf(topic, _node.Image) is null && RocketMqResources.OwnerOf(topic.Name, _node.Image) is null
             ? null
             : _node.Image.ConfigsOf(topic).GetValueOrDefault(ExchangeSettings.BindingsKey);
     }

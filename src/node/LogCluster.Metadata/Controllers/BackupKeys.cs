@@ -1,5 +1,6 @@
 using System.IO.Enumeration;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Rules;
@@ -28,12 +29,17 @@ public static class BackupKeys
         SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
 
     /// <summary>
-    /// Returns whether the include and exclude patterns select a topic for backup. The schema registry topic is included unless explicitly
-    /// excluded, because any record may depend on it.
+    /// Returns whether the include and exclude patterns select a topic for backup. A RocketMQ exchange follows its topic. The schema
+    /// registry topic and RocketMQ retry and dead-letter topics are included unless explicitly excluded, because they may serve any topic.
     /// </summary>
     public static bool Selects(string topic, NodeConfig config) =>
-        (config.BackupTopicsInclude is [] || topic == RegistryCall.Topic || Matches(config.BackupTopicsInclude, topic))
-        && !Matches(config.BackupTopicsExclude, topic);
+        RocketMqTopics.OwnerOf(topic) switch
+        {
+            { Type: ResourceType.Topic } target => Selects(target.Name, config),
+            _ when Matches(config.BackupTopicsExclude, topic) => false,
+            { Type: ResourceType.Group } => true,
+            _ => config.BackupTopicsInclude is [] || topic == RegistryCall.Topic || Matches(config.BackupTopicsInclude, topic),
+        };
 
     /// <summary>Returns whether a topic name matches one of these patterns, which may contain <c>*</c> and <c>?</c>.</summary>
     public static bool Matches(IEnumerable<string> patterns, string topic) =>
