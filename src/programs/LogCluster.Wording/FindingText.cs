@@ -161,6 +161,10 @@ public static class FindingText
                     + "the user that should own it",
             Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "
                 + $"Send {Them(f.Count)} again",
+            Finding.HalfMessagesUndecided f => $"no RocketMQ producer has decided {Plural.Of(f.Count, "half message")}. Resolve "
+                + $"{Them(f.Count)} with logctl exchanges commit or cancel. For the ids, run: logctl exchanges pending {f.Exchange}",
+            Finding.DeadLettersWaiting f => $"RocketMQ group {RocketMqTopics.GroupOf(f.Topic)} has {(f.IsComplete ? "" : "at least ")}"
+                + $"{Plural.Of(f.Count, "dead letter")}. Fix the consumer, and run: logctl deadletters redrive {f.Topic}",
             Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
             Finding.ExchangeNotDrained f => $"exchange {f.Name} has {Plural.Of(f.Count, "message")} that Kafka would never deliver. "
                 + $"Wait for {Them(f.Count)} or cancel {Them(f.Count)}: logctl exchanges pending {f.Name}",
@@ -185,6 +189,9 @@ public static class FindingText
             Finding.AmqpEnds =>
                 "Kafka has no AMQP listeners, exchanges or temporary queues. Durable queues remain as topics and share groups, but "
                     + "are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
+            Finding.RocketMqEnds =>
+                "Kafka has no RocketMQ listeners. Retry and dead-letter topics remain as ordinary topics, without the permissions of "
+                    + "their groups",
             Finding.BackupEnds => "Kafka brokers cannot be backed up. Before a rollback: logctl backup now, and then logctl backup stop",
             Finding.LevelDropped => "a Kafka node would drop logcluster.version, which the next migration sets again",
             Finding.CatalogDropped f =>

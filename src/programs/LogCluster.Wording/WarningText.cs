@@ -65,9 +65,12 @@ public static class WarningText
                     + "records. To prevent that, move it to the new start with logctl offsets reset before it runs again.",
             PlanWarning.GroupMoved w =>
                 $"Group {w.Group} has not consumed all deleted records. The trim pauses it briefly, and moves it to the new start.",
+            PlanWarning.GroupContinuesAtStart w => $"Group {w.Group} has not consumed all deleted records, and continues at the new start.",
             PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
             PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
+            PlanWarning.ExchangeDeleted w =>
+                $"Pending RocketMQ delays, retries and half messages are deleted too. See: logctl exchanges pending {w.Exchange}",
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records."
                 + (w.ExpiringCount is { } count ? $" Currently older than that: {Plural.Of(count, "record")}." : ""),
             PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",

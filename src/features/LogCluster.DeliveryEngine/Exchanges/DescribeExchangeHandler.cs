@@ -4,6 +4,7 @@ using LogCluster.Node.Records;
 using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
@@ -16,7 +17,9 @@ public sealed class DescribeExchangeHandler(PartitionFinder finder, ExchangeTabl
     /// <summary>Reports each requested partition once. Requires READ on the topic.</summary>
     public async Task<RpcResult<DescribeExchangeResponse>> HandleAsync(DescribeExchangeRequest request, RpcContext context)
     {
-        if (context.Access.Check(AclOperation.Read, Resource.Topic(request.Topic)) is { } denial)
+        // Only administrators read a RocketMQ exchange, but its counts reveal no message.
+        var wantsCounts = request.PendingMax <= 0 && request.Topic.EndsWith(RocketMqTopics.ExchangeSuffix, StringComparison.Ordinal);
+        if (context.Access.Check(wantsCounts ? AclOperation.Describe : AclOperation.Read, Resource.Topic(request.Topic)) is { } denial)
             return denial;
         var (topic, response) = (TopicKey.Named(request.Topic), new DescribeExchangeResponse());
         foreach (var index in request.Partitions.Distinct())

@@ -92,8 +92,6 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     public RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed)
     {
         signed = null;
-        if (settings.IsManaged && !writer.IsNode)
-            return new(0, $"Only the cluster writes to {exchange}, on behalf of RocketMQ clients.");
         var hasCron = false;
         using var records = new RecordReader(batch);
         while (records.MoveNext())
@@ -103,6 +101,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             var fault = FaultOf(message, records.Current.BodySizeBytes);
             if (message.IsRelayed() && !writer.IsNode)
                 fault = $"only the cluster may set the header {QueueHeaders.Relay}";
+            if (fault is null && settings.IsManaged && !writer.IsNode && (batch.Header.IsTransactional || !IsDecision(message)))
+                fault = "it serves RocketMQ clients, and accepts only the commit or cancellation of a half message, outside a transaction";
             hasCron |= message.Cron is not null;
             if (fault is not null)
                 return new(index, $"Exchange {exchange} rejects record {index}: {fault}.");
@@ -229,6 +229,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             var other => throw Invalid(QueueHeaders.Action, other, "cancel, replace, prepare, commit or rollback"),
         };
     }
+
+    private bool IsDecision(ExchangeMessage message) =>
+        ActionOf(message) is ExchangeAction.Commit or ExchangeAction.Rollback or ExchangeAction.Cancel;
 
     /// <summary>Sets a message's due time and schedule from its headers.</summary>
     /// <param name="last">The index of the last header that sets a time.</param>

@@ -68,7 +68,7 @@ public sealed class ExchangeSettings
     public int CheckAttempts { get; }
 
     /// <summary>
-    /// Whether the exchange serves RocketMQ clients. Only nodes write to it, its messages select their target partition, and its
+    /// Whether the exchange serves RocketMQ clients. Only nodes add messages, its messages select their target partition, and its
     /// check-backs go directly to producers.
     /// </summary>
     public bool IsManaged { get; }

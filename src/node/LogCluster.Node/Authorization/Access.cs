@@ -190,14 +190,14 @@ public readonly struct Access
 
     /// <summary>
     /// Decides an operation on a managed RocketMQ topic. Unless an ACL names that topic, it has the permissions of its group or topic. Only
-    /// administrators read an exchange, because it contains uncommitted messages.
+    /// administrators read an exchange, which contains uncommitted messages, or write decisions to it.
     /// </summary>
     private AccessDecision DecideByOwner(AclOperation operation, Resource owner, AccessDecision own) =>
         (owner.Type, operation) switch
         {
             _ when own is { IsAllowed: false, Rule: not null } => own,
-            (ResourceType.Topic, AclOperation.Read) when Decide(AclOperation.Alter, Resource.Cluster) is { IsAllowed: false } denial =>
-                denial,
+            (ResourceType.Topic, AclOperation.Read or AclOperation.Write)
+                when Decide(AclOperation.Alter, Resource.Cluster) is { IsAllowed: false } denial => denial,
             _ when own.Rule is not null => own,
             (ResourceType.Group, AclOperation.Write) => Decide(AclOperation.Read, owner),
             _ => Decide(operation, owner),

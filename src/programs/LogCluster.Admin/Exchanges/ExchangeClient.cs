@@ -3,8 +3,10 @@ using System.Text.Json.Serialization;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Records;
 
 namespace LogCluster.Admin.Exchanges;
 
@@ -25,7 +27,10 @@ public sealed class ExchangeClient(AdminClient admin)
     {
         var topics = (await admin.Cluster.DescribeAsync(names)).Topics;
         var configs = (
-            await admin.Configs.ReadTopicsAsync(topics.Keys, [TypeKey, BindingsKey, IdHeaderKey, ExchangeSource.Key, .. SideTopicKeys])
+            await admin.Configs.ReadTopicsAsync(
+                topics.Keys,
+                [TypeKey, BindingsKey, IdHeaderKey, ExchangeSource.Key, RocketMqTopics.ManagedKey, .. SideTopicKeys]
+            )
         ).ToDictionary(config => (config.Topic, config.Key), config => config.Value);
         return
         [
@@ -41,6 +46,7 @@ public sealed class ExchangeClient(AdminClient admin)
                 )
                 {
                     Source = ExchangeSource.Parse(configs.GetValueOrDefault((topic.Name, ExchangeSource.Key))),
+                    IsManaged = configs.GetValueOrDefault((topic.Name, RocketMqTopics.ManagedKey)) == "true",
                     SideTopics =
                     [
                         .. SideTopicKeys.Select(key => configs.GetValueOrDefault((topic.Name, key), "")).Where(name => name.Length > 0),
@@ -178,6 +184,16 @@ public sealed class ExchangeClient(AdminClient admin)
         await admin.Configs.ApplyAsync(ResourceName.Topic(name), [new(BindingsKey, operation, string.Join(',', bindings))], validateOnly);
     }
 
+    /// <summary>Writes an action record for an id to each partition that contains one of these messages.</summary>
+    internal async Task InstructAsync(ExchangeInfo exchange, string action, string id, IEnumerable<PendingMessage> messages)
+    {
+        using var producer = await RecordProducer.CreateAsync(admin.Cluster, exchange.Topic, new());
+        RecordHeader[] headers = [RecordHeader.OfText(exchange.IdHeader, id), RecordHeader.OfText(QueueHeaders.Action, action)];
+        foreach (var partition in messages.Select(message => message.Partition).Distinct())
+            await producer.AppendAsync(partition, admin.Cluster.Time.WallClockMs(), key: [], value: null, headers);
+        await producer.FlushAsync();
+    }
+
     /// <summary>
     /// Describes the binding targets, and throws if one is missing. A node would accept a missing target, but it is probably a typo.
     /// </summary>
@@ -233,6 +249,9 @@ public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<st
 
     /// <summary>The alternate, dead-letter and check-back topics of the exchange.</summary>
     public IReadOnlyList<string> SideTopics { get; init; } = [];
+
+    /// <summary>Whether the cluster manages the exchange for RocketMQ clients. Its only target is the topic that it belongs to.</summary>
+    internal bool IsManaged { get; init; }
 
     /// <summary>All topics that the exchange writes to.</summary>
     public IEnumerable<string> Targets => Bindings.Select(TargetOf).Union(SideTopics, StringComparer.Ordinal);

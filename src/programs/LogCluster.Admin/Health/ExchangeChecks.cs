@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
@@ -23,12 +24,14 @@ internal static class ExchangeChecks
             var reasons = status is { Obstacles: [], LateMs: > LateMs }
                 ? [WaitReason.Other($"it is {status.LateMs / 1000} s behind, because of a backlog, a quota or an open transaction")]
                 : status.WaitReasons;
-            problems.AddRange(reasons.Select(reason => new Finding.MessagesWait(ResourceName.Topic(exchange.Topic.Name), reason)));
+            problems.AddRange(reasons.Select(reason => FindingOf(exchange, status, reason)));
             if (status.OwnerlessCrons > 0)
                 problems.Add(new Finding.CronsOwnerless(exchange.Topic.Name, status.OwnerlessCrons));
         }
 
-        var owners = await OwnerChecks.RunAsync(admin, exchanges.Select(exchange => ResourceName.Topic(exchange.Topic.Name)));
+        // A RocketMQ exchange requires no owner, because each send is authorized and charged.
+        var owned = exchanges.Where(exchange => !exchange.IsManaged);
+        var owners = await OwnerChecks.RunAsync(admin, owned.Select(exchange => ResourceName.Topic(exchange.Topic.Name)));
 
         // The topic of a delayed AMQP exchange needs no owner, because its publishers are authorized and charged.
         var ownerless = owners.OfType<Finding.Ownerless>().Select(finding => finding.Work.Name);
@@ -38,4 +41,10 @@ internal static class ExchangeChecks
 
         return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);
     }
+
+    /// <summary>The usual remedy for undecided messages is a dead-letter topic, which a RocketMQ exchange cannot have.</summary>
+    private static Finding FindingOf(ExchangeInfo exchange, ExchangeStatus status, WaitReason reason) =>
+        exchange.IsManaged && reason.Code == WaitCode.Undecided
+            ? new Finding.HalfMessagesUndecided(exchange.Topic.Name, status.InDoubt)
+            : new Finding.MessagesWait(ResourceName.Topic(exchange.Topic.Name), reason);
 }

@@ -21,6 +21,7 @@ public abstract record Finding
                 or AccessKeysDropped
                 or OwnersDropped
                 or DeadLettersOrphaned
+                or DeadLettersWaiting
                 or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
@@ -232,6 +233,14 @@ public abstract record Finding
 
     public sealed record CronsOwnerless(string Exchange, long Count) : Finding;
 
+    /// <summary>A RocketMQ exchange has stopped the check-backs for a half message.</summary>
+    /// <param name="Count">The half messages that are undecided after at least one check-back.</param>
+    public sealed record HalfMessagesUndecided(string Exchange, long Count) : Finding;
+
+    /// <summary>The dead-letter topic of a RocketMQ group contains messages that have not been redriven.</summary>
+    /// <param name="IsComplete">False if the count covers only the start of the topic.</param>
+    public sealed record DeadLettersWaiting(string Topic, long Count, bool IsComplete) : Finding;
+
     public sealed record NoObstacle : Finding;
 
     public sealed record NoKRaft : Finding;
@@ -255,6 +264,8 @@ public abstract record Finding
     public sealed record OwnSetting(ResourceName Resource, string Key) : Finding;
 
     public sealed record AmqpEnds : Finding;
+
+    public sealed record RocketMqEnds : Finding;
 
     public sealed record BackupEnds : Finding;
 

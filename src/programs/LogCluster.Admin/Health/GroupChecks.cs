@@ -51,6 +51,7 @@ internal static class GroupChecks
         );
         var declared = await TryListQueuesAsync(admin);
         problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
+        problems.AddRange(await RocketMqChecks.RunAsync(admin));
         // AMQP consumers are not group members.
         var consumed = declared.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group).ToHashSet(StringComparer.Ordinal);
         problems.AddRange(

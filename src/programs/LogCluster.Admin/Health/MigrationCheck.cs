@@ -42,6 +42,8 @@ public static class MigrationCheck
         ];
         if (metadata.Topics.ContainsKey(AmqpTopology))
             checks.Add(new("AMQP", new Finding.AmqpEnds(), []));
+        if (metadata.Topics.Keys.Any(topic => RocketMqTopics.OwnerOf(topic) is not null))
+            checks.Add(new("RocketMQ", new Finding.RocketMqEnds(), []));
         return checks;
     }
 

@@ -1,7 +1,5 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
-using LogCluster.Admin.Logs;
-using LogCluster.Records;
 
 namespace LogCluster.Admin.Operations;
 
@@ -9,7 +7,7 @@ namespace LogCluster.Admin.Operations;
 public sealed class MessageCancellation(AdminClient admin)
 {
     /// <summary>The maximum number of messages that a plan lists per partition. Unlisted messages with the id are also cancelled.</summary>
-    private const int ListedMax = 100;
+    internal const int ListedMax = 100;
 
     public async Task<CancellationPlan> PlanAsync(string exchangeName, string id)
     {
@@ -25,14 +23,8 @@ public sealed class MessageCancellation(AdminClient admin)
     }
 
     /// <summary>Cancels the planned messages by writing a <c>cancel</c> action record to each partition that contains any.</summary>
-    public async Task ApplyAsync(CancellationPlan plan)
-    {
-        using var producer = await RecordProducer.CreateAsync(admin.Cluster, plan.Exchange.Topic, new());
-        RecordHeader[] headers = [RecordHeader.OfText(plan.Exchange.IdHeader, plan.Id), RecordHeader.OfText(QueueHeaders.Action, "cancel")];
-        foreach (var partition in plan.Messages.Select(message => message.Partition).Distinct())
-            await producer.AppendAsync(partition, admin.Cluster.Time.WallClockMs(), key: [], value: null, headers);
-        await producer.FlushAsync();
-    }
+    public Task ApplyAsync(CancellationPlan plan) =>
+        new ExchangeClient(admin).InstructAsync(plan.Exchange, "cancel", plan.Id, plan.Messages);
 }
 
 /// <summary>The pending messages that a cancellation affects, the next one first.</summary>

@@ -68,6 +68,9 @@ public abstract record PlanWarning
     /// <summary>A trim passes a running group's committed offset, and so moves the group to the new log start offset.</summary>
     public sealed record GroupMoved(string Group) : PlanWarning;
 
+    /// <summary>A trim overtakes a RocketMQ group. It requires no pause, because the next pull is redirected to the log start.</summary>
+    public sealed record GroupContinuesAtStart(string Group) : PlanWarning;
+
     /// <summary>Some groups could not be described, and may also lose offsets.</summary>
     public sealed record GroupsUnchecked(int Count) : PlanWarning;
 
@@ -75,6 +78,9 @@ public abstract record PlanWarning
     public sealed record GroupsOffline(string Partition) : PlanWarning;
 
     public sealed record ExchangeAffected(string Exchange) : PlanWarning;
+
+    /// <summary>A RocketMQ exchange is deleted with its topic, including its pending messages.</summary>
+    public sealed record ExchangeDeleted(string Exchange) : PlanWarning;
 
     /// <summary>The new value of a setting may delete records.</summary>
     /// <param name="ExpiringCount">The number of records that a new retention time has passed already; null for other settings.</param>

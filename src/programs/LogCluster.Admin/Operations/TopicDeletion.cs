@@ -20,9 +20,16 @@ public sealed class TopicDeletion(AdminClient admin)
         var ((groups, omittedCount), gaps) = await admin.Cluster.WithGapsAsync(admin.Groups.DescribeVisibleAsync);
         admin.Cluster.Gaps.Add(gaps);
         var readers = groups.Zip(await admin.Commits.OfAsync(groups)).Where(group => group.Second.Keys.Any(id => names.Contains(id.Topic)));
-        var exchanges = (await new ExchangeClient(admin).FindAsync()).Where(exchange =>
+        var exchanges = (await new ExchangeClient(admin).FindAsync()).FindAll(exchange =>
             names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
         );
+        if (
+            exchanges.Find(exchange => exchange.IsManaged && !names.Overlaps(exchange.Targets)) is { Bindings: [var target] } alone
+            && (await admin.Cluster.DescribeAsync([target])).Topics.ContainsKey(target)
+        )
+            throw new AdminException(
+                $"{alone.Topic.Name} stores the pending RocketMQ messages of {target}, and is deleted with that topic."
+            );
         var queues = await FindQueuesAsync(topics);
         var copies = await FindCopiesAsync(extents);
         return new(topics)
@@ -45,7 +52,8 @@ public sealed class TopicDeletion(AdminClient admin)
                 .. gaps
                     .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)
                     .Select(state => new PlanWarning.GroupsOffline(state.Name)),
-                .. exchanges.Select(exchange => new PlanWarning.ExchangeAffected(exchange.Topic.Name)),
+                .. exchanges.Where(one => one.IsManaged).Select(one => new PlanWarning.ExchangeDeleted(one.Topic.Name)),
+                .. exchanges.Where(one => !one.IsManaged).Select(one => new PlanWarning.ExchangeAffected(one.Topic.Name)),
             ],
         };
     }

@@ -3,6 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
+using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Operations;
 
@@ -86,9 +87,10 @@ public sealed class TopicTrim(AdminClient admin)
                 .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
                 .Select(
                     PlanWarning (group) =>
-                        group.First.IsActive
-                            ? new PlanWarning.GroupMoved(group.First.Group)
-                            : new PlanWarning.GroupOvertaken(group.First.Group)
+                        group.First is { Protocol: ConsumerProtocol.RocketMq } or { Type: ConsumerProtocol.RocketMq }
+                            ? new PlanWarning.GroupContinuesAtStart(group.First.Group)
+                        : group.First.IsActive ? new PlanWarning.GroupMoved(group.First.Group)
+                        : new PlanWarning.GroupOvertaken(group.First.Group)
                 );
         });
         return

@@ -53,6 +53,7 @@ internal static class Remedies
                 work.IsTopic ? new(RemedyKind.TakeOver, work.Name) : new(RemedyKind.TakeOver, Name: work.Name),
                 Show(work),
             ],
+            Finding.HalfMessagesUndecided f => [new(RemedyKind.ShowExchange, f.Exchange)],
             Finding.CronsOwnerless f => [new(RemedyKind.ShowExchange, f.Exchange)],
             _ => [],
         };

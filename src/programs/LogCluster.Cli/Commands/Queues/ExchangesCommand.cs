@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl exchanges</c>: creates and inspects exchanges, and cancels their messages.</summary>
+/// <summary><c>logctl exchanges</c>: creates and inspects exchanges, and cancels or commits their messages.</summary>
 internal static class ExchangesCommand
 {
     private const string BindingHelp =
@@ -27,6 +27,7 @@ internal static class ExchangesCommand
             Bind(common, adds: false).WithConfirmation(),
             Pending(common),
             Cancel(common),
+            Commit(common),
         };
 
     private static Argument<string> NameArgument() => new("exchange") { Description = "Name of the exchange." };
@@ -206,6 +207,33 @@ internal static class ExchangesCommand
             ExecuteOption.Remind(context, execute, plan.Warnings);
             if (context.Get(execute))
                 CommandContext.Errors.WriteLine("Cancelled.");
+        });
+    }
+
+    private static LogctlCommand Commit(CommonOptions common)
+    {
+        var (name, execute) = (NameArgument(), ExecuteOption.Create());
+        var id = new Argument<string>("id") { Description = "The id of the message." };
+        return new LogctlCommand(
+            "commit",
+            "Commit a half message whose producer cannot decide it.",
+            "logctl exchanges commit orders.delayed order-17 --execute"
+        )
+        {
+            name,
+            id,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var exchange = await new ExchangeClient(context.Admin).RequireAsync(context.Get(name));
+            var commit = new HalfMessageCommit(context.Admin, exchange, context.Get(id));
+            var messages = await commit.PlanAsync();
+            if (context.Get(execute))
+                await commit.ApplyAsync(messages);
+            Show(context, messages);
+            ExecuteOption.Remind(context, execute);
+            if (context.Get(execute))
+                CommandContext.Errors.WriteLine("Committed.");
         });
     }
 
