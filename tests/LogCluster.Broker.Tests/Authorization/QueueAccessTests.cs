@@ -1,6 +1,7 @@
 using System.Reflection;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -19,7 +20,7 @@ namespace LogCluster.Broker.Tests.Authorization;
 /// that reports an error but still acts fails too.
 /// </summary>
 [Trait("Category", "Slow")]
-public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.ms", "-1"))
+public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqRequests.SignedListener, ("amqp.keep.ms", "-1"))
 {
     private const string Subscription = "amq.sub.hr.pay";
     private const string DeadLetters = Subscription + ".DLQ";
@@ -105,7 +106,8 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
                 var succeeded = operation is Declare or Delete or DeleteExchange
                     ? IdOf(topic).IsZero == (operation != Declare)
                     : Node.Use(_ => HasEffectAsync(operation, name, attempt.Seen));
-                if (succeeded != (Unrestricted.Contains(user) || (allowed.Split(' ').Contains(user) && Admits(path, user))))
+                var isPermitted = Unrestricted.Contains(user) || (allowed.Split(' ').Contains(user) && Admits(path, user));
+                if (succeeded != (isPermitted && path != QueuePath.RocketMq))
                     violations.Add($"{user} {(succeeded ? "can" : "cannot")} {operation} {name}. {attempt.Error}");
                 if (attempt.Seen.Contains("history", StringComparison.Ordinal) && !Unrestricted.Contains(user))
                     violations.Add($"{user} sees an acknowledged message by {operation} {name}.");

@@ -8,6 +8,7 @@ using LogCluster.Admin.Queues;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -15,8 +16,10 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
+using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
+using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Authorization.QueueOperation;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
 
@@ -53,6 +56,7 @@ internal sealed class QueuePaths(TestBroker broker, string user, string name, (s
             QueuePath.InternalRpc => With(OverRpc(operation), ConnectAsync, connection => connection),
             QueuePath.Tools => With(OverTools(operation), () => Task.FromResult(broker.OpenAdmin(user)), admin => admin),
             QueuePath.Kafka => With(OverKafka(operation), ConnectAsync, connection => connection),
+            QueuePath.RocketMq => With(OverRocketMq(operation), () => broker.OpenRocketMqAsync(user, user), client => client),
             _ => throw Unlisted(path),
         };
         try
@@ -226,6 +230,24 @@ internal sealed class QueuePaths(TestBroker broker, string user, string name, (s
             _ => throw Unlisted(operation),
         };
 
+    private Func<RocketMqClient, Task>? OverRocketMq(QueueOperation operation)
+    {
+        var topic = storage.Topic.Replace('.', '%');
+        return operation switch
+        {
+            List => async client => See((await client.CallAsync(RequestCode.ListTopics, "").ExpectAsync()).Body),
+            Publish => client => DenyAsync(client.CallAsync(RocketMqClient.SendOf(topic, Forged))),
+            Consume or Peek => client => DenyAsync(client.PullAsync($"{Host}%readers", topic, 0)),
+            Park => client =>
+                DenyAsync(client.CallAsync(RequestCode.SendBack, $"group={Host}%readers originTopic={topic} offset={storage.Offset}")),
+            Delete or DeleteExchange => client => DenyAsync(client.CallAsync(RequestCode.DeleteTopic, $"topic={topic}")),
+            Declare or Bind or Purge => null,
+            _ => throw Unlisted(operation),
+        };
+
+        static Task DenyAsync(Task<Command> call) => call.ExpectAsync(ResponseCode.NoPermission);
+    }
+
     private async Task ShareFetchAsync(TestConnection connection)
     {
         var request = new ShareFetchRequest
@@ -275,6 +297,9 @@ public enum QueuePath
     /// <summary>The admin library, through which logctl and the console do everything.</summary>
     Tools,
     Kafka,
+
+    /// <summary>Denied to every user, because RocketMQ clients would bypass the queue's acknowledgements.</summary>
+    RocketMq,
 }
 
 internal enum QueueOperation

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -51,6 +52,8 @@ internal static class ModelKinds
         ["consumer group"] = Group("consumer.session.timeout.ms", "50000"),
         ["streams group"] = Group("streams.num.standby.replicas", "1"),
         ["share group"] = ShareGroup(),
+        ["RocketMQ group"] = RocketMqGroup(),
+        ["RocketMQ exchange"] = RocketMqExchange(),
         ["ACL"] = AccessRule(),
         ["quota"] = Quota(),
         ["user"] = User(),
@@ -149,6 +152,50 @@ internal static class ModelKinds
                 return (await client.Kafka.CallAsync(request, version: 0))
                     .Groups[0]
                     .Topics.Select(one => $"{one.Partitions[0].StartOffset}");
+            },
+        };
+
+    /// <summary>A group with a committed offset, a delivered retry, a pending retry and a dead letter.</summary>
+    private static ModelKind RocketMqGroup() =>
+        Topic() with
+        {
+            Create = async client =>
+            {
+                using var consumer = await client.Cluster.OpenRocketMqAsync(1);
+                await consumer.FailAsync(client.Name, client.Name, 1, 6, -1);
+            },
+            Observe = async client =>
+                [
+                    .. await client.Kafka.CommittedAsync(client.Name),
+                    .. await client.Kafka.ReadCommittedAsync($"{client.Name}.rmq.retry"),
+                    .. await client.Kafka.ReadCommittedAsync($"{client.Name}.rmq.dlq"),
+                ],
+            Deletions =
+            [
+                client => client.Kafka.DeleteTopicAsync(client.Name),
+                async client =>
+                {
+                    foreach (var suffix in (string[])["", ".rmq.retry", ".rmq.dlq"])
+                        await client.Kafka.DeleteTopicAsync(client.Name + suffix);
+                },
+            ],
+        };
+
+    /// <summary>A topic with delayed messages and a half message.</summary>
+    private static ModelKind RocketMqExchange() =>
+        Topic() with
+        {
+            Create = async client =>
+            {
+                using var producer = await client.Cluster.OpenRocketMqAsync(1);
+                foreach (var seconds in (int[])[1, ShortDelaySeconds, LongDelaySeconds])
+                    await producer.SendAsync(client.Name, $"{seconds}", $"TIMER_DELAY_SEC={seconds}");
+                await producer.SendAsync(client.Name, "half", "TRAN_MSG=true");
+            },
+            Observe = async client =>
+            {
+                await client.Cluster.CommitOnCheckBackAsync(client.Name);
+                return await client.Kafka.ReadCommittedAsync(client.Name);
             },
         };
 

@@ -6,6 +6,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
 namespace LogCluster.Broker.Tests.Backups;
@@ -21,6 +22,7 @@ public sealed class RestoreModelTests
     [
         AclRequests.Closed,
         RegistryCalls.On,
+        RocketMqClient.Listener,
         ("super.users", "User:ANONYMOUS"),
         ("log.retention.check.interval.ms", "30000"),
         ("log.cleaner.backoff.ms", "30000"),

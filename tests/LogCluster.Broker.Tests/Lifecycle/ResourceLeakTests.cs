@@ -4,11 +4,13 @@ using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 
@@ -35,6 +37,8 @@ public sealed class ResourceLeakTests
         ["consumer group"] = (["ConsumerGroup"], ConsumerGroup),
         ["streams group"] = (["StreamsGroup"], StreamsGroup),
         ["share group"] = (["ShareGroup", "ShareSnapshot", "ShareUpdate"], ShareGroup),
+        ["RocketMQ group"] = ([], RocketMqGroup),
+        ["RocketMQ exchange"] = ([], RocketMqExchange),
         ["transactional id"] = (["TransactionLog"], (node, name) => node.Use(connection => connection.InitAsync(name))),
         ["ACL"] = (["AccessControlEntry", "RemoveAccessControlEntry"], AccessRule),
         ["quota"] = (["ClientQuota"], Quota),
@@ -111,6 +115,7 @@ public sealed class ResourceLeakTests
             ("logcluster.metrics.groups.max", "2"),
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
             RegistryCalls.On,
+            RocketMqRequests.SignedListener,
             ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}"),
             ("delegation.token.secret.key", "secret"),
             ("log.initial.task.delay.ms", "0"),
@@ -300,6 +305,34 @@ public sealed class ResourceLeakTests
         worker.Heartbeat(epoch: -1);
         DeleteGroup(node, name);
     }
+
+    private static void RocketMqGroup(MessageBroker node, string name)
+    {
+        Run(node, async connection =>
+        {
+            using var client = await node.Broker.OpenRocketMqAsync(name, "admin");
+            await client.FailAsync(name, name, 1, 18, -1);
+            await client.HeartbeatAsync(name, name).ExpectAsync();
+            Assert.True(await client.TryLockAsync(name, name));
+            await client.PullAsync(name, $"%RETRY%{name}", 0, "suspendTimeoutMillis=5000").ExpectAsync();
+            await client.CallAsync(client.LockRequestOf(RequestCode.UnlockQueues, name, name)).ExpectAsync();
+            foreach (var suffix in (string[])["", ".rmq.retry", ".rmq.dlq"])
+                await connection.DeleteTopicAsync(name + suffix);
+        });
+        node.Wait(2);
+        DeleteGroup(node, name);
+    }
+
+    private static void RocketMqExchange(MessageBroker node, string name) => Run(node, async connection =>
+        {
+            using var client = await node.Broker.OpenRocketMqAsync(name, "admin");
+            await client.EndAsync(await client.SendAsync(name, "decided", "TRAN_MSG=true"), commits: true).ExpectAsync();
+            foreach (var properties in (string[])["DELAY=1", "DELAY=18", $"TRAN_MSG=true PGROUP={name} CHECK_IMMUNITY_TIME_IN_SECONDS=1"])
+                await client.SendAsync(name, "m", properties);
+            await node.Broker.Delay(TimeSpan.FromSeconds(2));
+            Assert.NotEmpty(client.Pushed);
+            await connection.DeleteTopicAsync(name);
+        });
 
     private static void Commit(MessageBroker node, string group) => Run(node, async connection =>
         {

@@ -8,8 +8,9 @@ namespace LogCluster.Broker.Tests.RocketMq;
 internal static class RocketMqRequests
 {
     /// <summary>The settings of <see cref="AclRequests.WithLogins"/>, with a RocketMQ listener that requires signatures.</summary>
-    public static (string Key, string Value)[] Signed =>
-        [.. AclRequests.WithLogins, ("rocketmq.listeners", $"SASL_PLAINTEXT://:{RocketMqClient.Port}")];
+    public static (string Key, string Value)[] Signed => [.. AclRequests.WithLogins, SignedListener];
+
+    public static (string Key, string Value) SignedListener => ("rocketmq.listeners", $"SASL_PLAINTEXT://:{RocketMqClient.Port}");
 
     public static async Task<RocketMqClient> OpenRocketMqAsync(this TestBroker broker, string id = "client", string? user = null) =>
         new(await broker.OpenChannelAsync(RocketMqClient.Port), broker.ClientTime, id) { Credentials = user is null ? null : (user, "p") };
@@ -23,6 +24,33 @@ internal static class RocketMqRequests
             using var client = await broker.OpenRocketMqAsync(user: user);
             await scenario(client);
         });
+
+    /// <summary>Sends one message for each delay level to a new topic, sends it back at that level, and commits the offset.</summary>
+    public static async Task FailAsync(this RocketMqClient client, string group, string topic, params int[] levels)
+    {
+        foreach (var (offset, level) in levels.Index())
+        {
+            await client.SendAsync(topic, $"level {level}");
+            await client
+                .CallAsync(RequestCode.SendBack, $"group={group} originTopic={topic} offset={offset} delayLevel={level}")
+                .ExpectAsync();
+        }
+
+        await client.CommitAsync(group, topic, levels.Length);
+    }
+
+    /// <summary>Connects a new producer for one check-back interval, and commits the half messages of a topic.</summary>
+    public static async Task CommitOnCheckBackAsync(this TestCluster cluster, string topic)
+    {
+        using var producer = await cluster.OpenRocketMqAsync(1, "producer");
+        await producer
+            .CallAsync(RequestCode.Heartbeat, "", """{"clientID":"producer","producerDataSet":[{"groupName":"producers"}]}""")
+            .ExpectAsync();
+        await cluster.Delay(TimeSpan.FromSeconds(31));
+        foreach (var checkBack in producer.Pushed.FindAll(pushed => pushed.Optional("topic") == topic))
+            await producer.EndAsync(checkBack, commits: true).ExpectAsync();
+        await cluster.Delay(TimeSpan.FromSeconds(1));
+    }
 
     /// <summary>Asserts the code of a response, and a part of its remark.</summary>
     public static async Task<Command> ExpectAsync(this Task<Command> call, ResponseCode code = ResponseCode.Success, string remark = "")

@@ -1,4 +1,7 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.RocketMq.Wire;
 using static LogCluster.Simulation.RocketMq.RocketMqClient;
@@ -61,6 +64,40 @@ public sealed class RocketMqSecurityTests : IDisposable
             },
             "shop"
         );
+
+    [Fact]
+    public void Kafka_clients_have_the_same_permissions_on_managed_topics() =>
+        _broker.Run(async kafka =>
+        {
+            using var shop = await _broker.OpenRocketMqAsync(user: "shop");
+            await shop.FailAsync("mine", "shared", 18, -1);
+            await shop.SendAsync("own", "half", "TRAN_MSG=true");
+            await kafka.LogInAsync("shop");
+            await ExpectAsync(ErrorCode.None, "mine.rmq.retry", "mine.rmq.dlq");
+            await ExpectAsync(
+                ErrorCode.TopicAuthorizationFailed,
+                "theirs.rmq.retry",
+                "theirs.rmq.dlq",
+                "own.rmq.delayed",
+                "mine.rmq.retry.rmq.delayed"
+            );
+
+            using var tools = _broker.OpenAdmin("shop");
+            var exchanges = new ExchangeClient(tools);
+            var exchange = await exchanges.RequireAsync("own.rmq.delayed");
+            Assert.Equal(1, (await exchanges.DescribeAsync(exchange)).Prepared);
+            await Assert.ThrowsAsync<AdminException>(() => exchanges.DescribeAsync(exchange, pendingMax: 1));
+
+            async Task ExpectAsync(ErrorCode expected, params string[] topics)
+            {
+                foreach (var topic in topics)
+                {
+                    var read = (await kafka.CallAsync(Requests.Fetch(12, topic, default, 0), 12)).Only();
+                    var written = await kafka.ProduceAsync(topic, Batches.Keyed(Batches.FirstTimestampMs, "k", "v"));
+                    Assert.Equal((topic, expected, expected), (topic, read.ErrorCode, written.ErrorCode));
+                }
+            }
+        });
 
     [Theory]
     [InlineData("shop", "wrong")]
