@@ -3,7 +3,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
-using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Operations;
 
@@ -87,8 +86,7 @@ public sealed class TopicTrim(AdminClient admin)
                 .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
                 .Select(
                     PlanWarning (group) =>
-                        group.First is { Protocol: ConsumerProtocol.RocketMq } or { Type: ConsumerProtocol.RocketMq }
-                            ? new PlanWarning.GroupContinuesAtStart(group.First.Group)
+                        group.First.IsRocketMq ? new PlanWarning.GroupContinuesAtStart(group.First.Group)
                         : group.First.IsActive ? new PlanWarning.GroupMoved(group.First.Group)
                         : new PlanWarning.GroupOvertaken(group.First.Group)
                 );
