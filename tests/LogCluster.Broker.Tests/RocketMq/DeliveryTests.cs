@@ -50,12 +50,11 @@ public sealed class DeliveryTests : IDisposable
         });
 
     [Fact]
-    public void A_retried_half_message_arrives_once_and_the_first_decision_wins() =>
+    public void Equal_half_messages_are_decided_separately_and_the_first_decision_wins() =>
         _broker.RunRocketMq(async client =>
         {
             const string Half = "TRAN_MSG=true UNIQ_KEY=same";
-            await client.SendAsync("t", "yes", Half);
-            var (yes, no) = (await client.SendAsync("t", "yes", Half), await client.SendAsync("t", "no", Half));
+            var (yes, no) = (await client.SendAsync("t", "yes", Half), await client.SendAsync("t", "yes", Half));
             foreach (var (half, commits) in new[] { (no, false), (no, true), (yes, true), (yes, true), (yes, false) })
                 await client.EndAsync(half, commits).ExpectAsync();
             await _broker.Delay(TimeSpan.FromSeconds(40));

@@ -17,7 +17,7 @@ public static class RocketMqScenario
         ["locks-end-with-the-coordinator"] = GroupBug.OfRules(new ForgetsLocks()).Probe,
         ["delayed-unlock-applies"] = GroupBug.OfRules(new UnlocksInAnyOrder()).Probe,
         ["commit-overwrites-a-reset"] = GroupBug.OfRules(new OverwritesResets()).Probe,
-        ["half-messages-share-an-id"] = new() { RocketMq = new() { HashesBodies = false } },
+        ["half-messages-share-an-id"] = new() { RocketMq = new() { IssuesUniqueTokens = false } },
         ["check-back-is-not-repeated"] = new() { RocketMq = new() { RepeatsCheckBacks = false } },
     };
 

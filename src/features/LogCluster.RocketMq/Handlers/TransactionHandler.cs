@@ -17,7 +17,7 @@ namespace LogCluster.RocketMq.Handlers;
 /// Handles transactional messages, which are prepared messages of their topic's exchange. The first commit or rollback wins.
 /// <para>
 /// Older clients name no topic when they end a transaction, but all echo two numbers of the send response. The queue offset identifies the
-/// exchange. The physical offset is a <em>token</em>: a hash of the message, so that a retried send replaces its first attempt.
+/// exchange. The physical offset is a random <em>token</em>. The message id is not unique, because applications reuse message objects.
 /// </para>
 /// </summary>
 internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory topics, MessageStore store, ClientTable clients)
@@ -41,7 +41,7 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
         message.Properties.TryAdd(PropertyNames.UniqueKey, $"{message.BornMs:X16}{node.NextRandom():X8}{node.NextRandom():X8}");
         request.Client.AddProducerGroup(group);
         var user = $"{request.Sender.Caller.Principal}";
-        var token = TokenOf(message, user);
+        var token = NewToken(message);
         List<(string, string)> instructions =
         [
             .. timing,
@@ -117,17 +117,10 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
 
     private static string IdOf(long token, string group) => $"{token}:{group}";
 
-    private long TokenOf(Message message, string user)
-    {
-        var hash = new XxHash64();
-        hash.Append(
-            Encoding.UTF8.GetBytes(
-                $"{user} {message.Flag} {string.Concat(message.Properties.OrderBy(one => one.Key, StringComparer.Ordinal))}"
-            )
-        );
-        hash.Append(node.Failpoints.HashesBodies ? message.Body.Span : []);
-        return (long)(hash.GetCurrentHashAsUInt64() >> 1);
-    }
+    private long NewToken(Message message) =>
+        node.Failpoints.IssuesUniqueTokens
+            ? ((long)node.NextRandom() << 31) + node.NextRandom()
+            : Crc32.HashToUInt32(Encoding.UTF8.GetBytes(message[PropertyNames.UniqueKey]!));
 
     private OfferCheckBack? BuildCheckBack(TopicImage exchange, ExchangeMessage pending)
     {

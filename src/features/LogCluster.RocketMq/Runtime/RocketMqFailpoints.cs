@@ -5,8 +5,8 @@ public sealed record RocketMqFailpoints
 {
     public static RocketMqFailpoints None { get; } = new();
 
-    /// <summary>False identifies a half message without its body, so that a reused message id replaces another message.</summary>
-    public bool HashesBodies { get; init; } = true;
+    /// <summary>False identifies a half message by its message id, so that a reused id replaces another message.</summary>
+    public bool IssuesUniqueTokens { get; init; } = true;
 
     /// <summary>False sends only the first check-back of a half message.</summary>
     public bool RepeatsCheckBacks { get; init; } = true;
