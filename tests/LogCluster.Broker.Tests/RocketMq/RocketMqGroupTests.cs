@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.RocketMq.Wire;
+using LogCluster.Simulation.RocketMq;
 using static LogCluster.Simulation.RocketMq.RocketMqClient;
 
 namespace LogCluster.Broker.Tests.RocketMq;
@@ -40,6 +41,31 @@ public sealed class RocketMqGroupTests : IDisposable
             Assert.True(await rival.TryLockAsync("g", "t"));
         });
     }
+
+    [Fact]
+    public void Delayed_requests_of_a_previous_process_do_not_release_the_lock_of_its_successor() =>
+        _broker.RunRocketMq(async previous =>
+        {
+            using var restarted = await _broker.OpenRocketMqAsync(previous.Id);
+            using var rival = await _broker.OpenRocketMqAsync("rival");
+            previous.LastRequestId = 1_000;
+            Assert.True(await restarted.TryLockAsync("g", "t"));
+            await UnlockAsync(previous);
+            Assert.True(await previous.TryLockAsync("g", "t"));
+            await UnlockAsync(previous);
+            Assert.False(await rival.TryLockAsync("g", "t"));
+            for (var renewals = 0; renewals < 4; renewals++)
+            {
+                await _broker.Delay(TimeSpan.FromSeconds(20));
+                Assert.True(await restarted.TryLockAsync("g", "t"));
+            }
+
+            await UnlockAsync(restarted);
+            Assert.True(await rival.TryLockAsync("g", "t"));
+
+            static Task UnlockAsync(RocketMqClient client) =>
+                client.CallAsync(client.LockRequestOf(RequestCode.UnlockQueues, "g", "t")).ExpectAsync();
+        });
 
     [Fact]
     public void A_reset_survives_stale_commits_and_a_restart_until_the_consumer_has_moved()

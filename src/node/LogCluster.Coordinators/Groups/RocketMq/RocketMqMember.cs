@@ -26,7 +26,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
     /// <summary>The client's description from its heartbeats; null while it is disconnected.</summary>
     public RocketMqGroup.Client? Client => _reports.Values.FirstOrDefault().Report?.Client;
 
-    public SortedDictionary<TopicPartition, (int RequestId, long ExpiresMs)> Locks { get; } = [];
+    public SortedDictionary<TopicPartition, QueueLease> Locks { get; } = [];
 
     /// <summary>Rebuilds a member after a failover, with a full session and the given lock expiry time.</summary>
     public static RocketMqMember Load(ClassicMember stored, long nowMs, long locksExpireMs)
@@ -35,7 +35,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
         var data = VersionPrefix.Decode<RocketMqMemberData>(assignment.UserData ?? default) ?? new();
         var member = new RocketMqMember(stored.Id, data.User, stored.ClientHost.TrimStart('/'));
         foreach (var held in data.Locks)
-            member.Locks[new(held.Topic, held.Partition)] = (held.RequestId, locksExpireMs);
+            member.Locks[new(held.Topic, held.Partition)] = new(held.Connection, held.RequestId, locksExpireMs, held.HasEarlierGrant ? locksExpireMs : nowMs);
         if (!data.IsConnected)
             return member;
         var topics = ConsumerProtocol.ReadSubscription(stored.MetadataOf(ConsumerProtocol.RocketMq))?.Topics ?? [];
@@ -70,7 +70,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
     }
 
     /// <summary>Encodes the member like a Kafka consumer, whose assignment lists the queues that it pulls.</summary>
-    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused)
+    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused, long nowMs)
     {
         var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
         var data = new RocketMqMemberData
@@ -85,7 +85,9 @@ internal sealed class RocketMqMember(string id, string user, string host)
                 {
                     Topic = queue.Topic,
                     Partition = queue.Partition,
-                    RequestId = held.RequestId,
+                    Connection = held.Connection,
+RequestId = held.RequestId,
+HasEarlierGrant = held.EarlierGrantsExpireMs > nowMs,
                 }
             );
         var topics = Client?.Subscriptions.Select(subscription => subscription.Topic) ?? [];

@@ -66,23 +66,23 @@ internal sealed class RocketMqMembership
         var granted = request.Queues.FindAll(queue => (HolderOf(new(queue.Topic, queue.Partition)) ?? member) == member);
         foreach (var queue in granted.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
-            var isDelayed = member.Locks.TryGetValue(queue, out var held) && IsAfter(held.RequestId, request.RequestId);
-            member.Locks[queue] = (isDelayed ? held.RequestId : request.RequestId, decision.Timers.ElapsedMs + GroupRules.QueueLockMs);
+            var held = member.Locks.GetValueOrDefault(queue, QueueLease.None);
+member.Locks[queue] = held.Renewed(ConnectionOf(request.Client), request.RequestId, decision.Timers.ElapsedMs + GroupRules.QueueLockMs);
         }
 
         Store(decision, isForced: granted.Count > 0);
         return granted;
     }
 
-    /// <summary>Releases locks, unless the client has requested them again since it sent this request.</summary>
+    /// <summary>Releases locks, unless the client may have requested them again since it sent this request.</summary>
     public void Unlock(UnlockQueues request, GroupDecisionBuilder decision)
     {
         if (Admit(request.Client, decision) is not { } member)
             return;
         foreach (var queue in request.Queues.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
-            if (member.Locks.TryGetValue(queue, out var held) && decision.Rules.MayUnlock(IsAfter(request.RequestId, held.RequestId)))
-                member.Locks.Remove(queue);
+            if (member.Locks.TryGetValue(queue, out var held) && decision.Rules.MayUnlock(held.Precedes(ConnectionOf(request.Client), request.RequestId)))
+                member.Locks[queue] = held.Released();
         }
 
         Store(decision, isForced: false);
@@ -100,7 +100,7 @@ internal sealed class RocketMqMembership
             Members = members,
         };
 
-    private static bool IsAfter(int requestId, int other) => unchecked(requestId - other) > 0;
+    private static string ConnectionOf(RocketMqGroup.Client client) => $"{client.Host}:{client.Port}";
 
     /// <summary>Finds or adds a member. Returns null if the id belongs to another user, or the group is full.</summary>
     private RocketMqMember? Admit(RocketMqGroup.Client client, GroupDecisionBuilder decision)
@@ -125,7 +125,7 @@ internal sealed class RocketMqMembership
         var locked = new HashSet<TopicPartition>();
         Invariant.Check(_members.Values.SelectMany(member => member.Locks.Keys).All(locked.Add));
         ScheduleExpiry(decision);
-        var members = _members.Values.Select(member => member.ToRecord(isPaused: _pausedSinceMs is not null)).ToList();
+        var members = _members.Values.Select(member => member.ToRecord(isPaused: _pausedSinceMs is not null, nowMs)).ToList();
         if (isForced || members.Count != _group.Members.Count || !members.TrueForAll(IsStored))
             decision.Apply(GroupRecords.Group(_group.Id, RecordOf(members, _group.Generation, decision.TimestampMs)));
         Invariant.Check(_group.IsRocketMq && _group.Members.Count == _members.Count);
