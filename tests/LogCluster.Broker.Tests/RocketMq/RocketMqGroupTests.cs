@@ -68,6 +68,19 @@ public sealed class RocketMqGroupTests : IDisposable
         });
 
     [Fact]
+    public void Another_connection_cannot_replace_the_commit_of_a_lock_owner() =>
+        _broker.RunRocketMq(async owner =>
+        {
+            using var stranger = await _broker.OpenRocketMqAsync("stranger");
+            Assert.True(await owner.TryLockAsync("g", "t"));
+            await owner.PullAsync("g", "t", 2, "sysFlag=5 commitOffset=2").ExpectAsync();
+            await stranger
+                .CallAsync(RequestCode.CommitOffset, "consumerGroup=g topic=t queueId=0 commitOffset=0")
+                .ExpectAsync(ResponseCode.SystemError, "holds the lock");
+            Assert.Equal(2, await owner.CommittedAsync("g", "t"));
+        });
+
+    [Fact]
     public void A_reset_survives_stale_commits_and_a_restart_until_the_consumer_has_moved()
     {
         _broker.RunRocketMq(async client =>

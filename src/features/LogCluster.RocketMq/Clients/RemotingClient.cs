@@ -19,7 +19,7 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
 
     public Connection Connection => connection;
 
-    /// <summary>The client id of the last heartbeat; null before the first.</summary>
+    /// <summary>The client id from a heartbeat or a lock request; null before the first.</summary>
     public string? Id { get; set; }
 
     /// <summary>The client's address as a message's born host.</summary>

@@ -18,7 +18,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly Dictionary<RemotingClient, LocalConsumer> _consumers = [];
-    private readonly Dictionary<TopicPartition, (MemberReport.Commit Commit, long AtMs)> _commits = [];
+    private readonly PendingCommits _commits = new();
 
     /// <summary>The pending resets, and whether a local consumer has moved to each new offset.</summary>
     private Dictionary<TopicPartition, (RocketMqGroup.Position Position, bool IsFollowed)> _resets = [];
@@ -99,16 +99,17 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     }
 
     /// <summary>Queues a commit for the next report. Ignores a position in a deleted topic, or in one that is being restored.</summary>
-    public void Commit(RemotingClient client, MessageQueue queue, long offset)
+    /// <returns>The result, which is valid after <see cref="FlushAsync"/>.</returns>
+    public MemberList.CommitResult Commit(RemotingClient client, MessageQueue queue, long offset)
     {
         lock (sync)
         {
             if (_isClosed || !queue.Exists || node.Image.IsRestoring(queue.Topic) || !TryUse(client, queue))
-                return;
+                return new();
             var position = queue.At(offset);
             if (_resets.GetValueOrDefault(queue.Key) is { IsFollowed: true } reset)
                 position.ResetId = reset.Position.ResetId;
-            _commits[queue.Key] = (new() { ClientId = client.Id ?? "", Position = position }, node.NowMs);
+            return _commits.Add(client, position, node.NowMs);
         }
     }
 
@@ -155,9 +156,9 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
         while (true)
         {
             var seen = _demand.Version;
-            var (report, waiter) = BuildReport();
+            var (report, commits, waiter) = BuildReport();
             var view = await coordinator.TryCallAsync<MemberList>(id, report) ?? new() { ErrorCode = ErrorCode.CoordinatorNotAvailable };
-            foreach (var member in Apply(report, view))
+            foreach (var member in Apply(commits, view))
                 member.TryPush(new(RequestCode.NotifyConsumersChanged) { ["consumerGroup"] = Names.WireGroup(id) });
             waiter?.SetResult(view);
             if (TryClose(report))
@@ -166,7 +167,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
         }
     }
 
-    private (MemberReport, TaskCompletionSource<MemberList>?) BuildReport()
+    private (MemberReport, List<PendingCommits.Entry>, TaskCompletionSource<MemberList>?) BuildReport()
     {
         lock (sync)
         {
@@ -175,9 +176,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
                 var (gone, _) in _consumers.Where(one => one.Key.IsClosed || nowMs - one.Value.SeenMs > ClientTable.IdleMsMax).ToList()
             )
                 Leave(gone);
-            // By now the client has committed newer offsets through another node.
-            foreach (var (queue, _) in _commits.Where(one => nowMs - one.Value.AtMs > RocketMqContext.OneWayRetryMs).ToList())
-                _commits.Remove(queue);
+            var commits = _commits.ToReport(nowMs);
             var report = new MemberReport
             {
                 Group = id,
@@ -186,27 +185,21 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
                 [
                     .. _consumers.Values.Where(consumer => consumer.Member is not null).Select(consumer => consumer.ToReport(nowMs)),
                 ],
-                Commits = [.. _commits.Values.Select(pending => pending.Commit)],
+                Commits = commits.ConvertAll(pending => pending.Commit),
             };
             (var waiter, _nextReport) = (_nextReport, null);
-            return (report, waiter);
+            return (report, commits, waiter);
         }
     }
 
     /// <summary>Applies the response to a report, and returns the connections that must rebalance.</summary>
-    private List<RemotingClient> Apply(MemberReport report, MemberList view)
+    private List<RemotingClient> Apply(List<PendingCommits.Entry> commits, MemberList view)
     {
         if (view.ErrorCode.IsRetriable())
             return [];
         lock (sync)
         {
-            foreach (var sent in report.Commits)
-            {
-                var queue = new TopicPartition(sent.Position.Topic, sent.Position.Partition);
-                if (ReferenceEquals(_commits.GetValueOrDefault(queue).Commit, sent))
-                    _commits.Remove(queue);
-            }
-
+            _commits.Complete(commits, view);
             (var old, View) = (View, view.ErrorCode == ErrorCode.None ? view : null);
             if (View is null)
                 return [];

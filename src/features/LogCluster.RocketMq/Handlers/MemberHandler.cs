@@ -114,7 +114,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, C
                 ? null
                 : new(
                     ResponseCode.NoPermission,
-                    $"Cannot join the group {id}: another user has the client id {member.Id}, or the group has reached group.max.size."
+                    $"Cannot join the group {id}: another user has the client id {member.Id}, or the group is at a size limit."
                 );
         }
         catch (RemotingException e)
@@ -138,6 +138,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, C
                     .ToList()
             )
         );
+        request.Client.Id ??= clientId;
         return (groups.Enter(request, group), request.Client.Describe(clientId), queues);
     }
 

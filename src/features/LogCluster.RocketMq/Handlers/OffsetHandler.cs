@@ -43,12 +43,13 @@ internal sealed class OffsetHandler(
     {
         var (queue, offset) = (topics.QueueOf(request, AclOperation.Read), request.Command.Long("commitOffset"));
         var group = groups.Enter(request, Names.KafkaGroup(request.Command["consumerGroup"]));
-        group.Commit(
+        var result = group.Commit(
             request.Client,
             queue,
             offset >= 0 ? offset : throw RemotingException.Invalid("The field commitOffset must not be negative.")
         );
         await group.FlushAsync();
+        RemotingException.ThrowIfFailed(result.ErrorCode, $"commit the offset of {queue}");
         return Command.Success();
     }
 

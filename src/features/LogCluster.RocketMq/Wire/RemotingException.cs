@@ -26,6 +26,7 @@ internal sealed class RemotingException(ResponseCode code, string message) : Exc
             ),
             ErrorCode.InvalidRecord => (ResponseCode.MessageIllegal, "the topic rejects the message, for example for its key or schema"),
             ErrorCode.GroupIdNotFound => (ResponseCode.GroupNotFound, "the group does not exist"),
+            ErrorCode.FencedMemberEpoch => (ResponseCode.SystemError, "another consumer holds the lock of the queue"),
             ErrorCode.NonEmptyGroup => (ResponseCode.SystemError, "the group has members or queue locks; stop its consumers first"),
             ErrorCode.InconsistentGroupProtocol => (ResponseCode.NoPermission, "Kafka clients use this group; choose another group name"),
             ErrorCode.PolicyViolation => (ResponseCode.SystemError, "a tenant limit or the memory limit for groups is reached"),

@@ -11,15 +11,31 @@ namespace LogCluster.Coordinators.Groups.RocketMq;
 /// </summary>
 public sealed class RocketMqGroupService(GroupCoordinator groups)
 {
-    /// <summary>Updates the members of one node, stores their commits, and returns the group's members.</summary>
-    public Task<MemberList> ReportAsync(MemberReport report) =>
-        groups.RunWithinLimitsAsync(
+    /// <summary>
+    /// Updates the members of one node, stores their commits, and returns the group's members. At a limit, only the new members and the
+    /// new offsets are rejected.
+    /// </summary>
+    public async Task<MemberList> ReportAsync(MemberReport report)
+    {
+        var list = await groups.RunWithinLimitsAsync(
             report.Group,
             report.Members.Select(member => member.Client.Id),
             report.Commits.Select(commit => new TopicPartition(commit.Position.Topic, commit.Position.Partition)),
-            (group, decision) => Report(group, report, decision),
-            error => new() { ErrorCode = error }
+            (group, decision) => Report(group, report, mayGrow: true, decision),
+            Reject
         );
+        return list.ErrorCode != ErrorCode.PolicyViolation
+            ? list
+            : await groups.RunWithinLimitsAsync(
+                report.Group,
+                members: [],
+                offsets: [],
+                (group, decision) => group is null ? list : Report(group, report, mayGrow: false, decision),
+                Reject
+            );
+
+        static MemberList Reject(ErrorCode error) => new() { ErrorCode = error };
+    }
 
     /// <inheritdoc cref="RocketMqMembership.Lock"/>
     public Task<LockedQueues> LockAsync(LockQueues request) =>
@@ -91,19 +107,20 @@ public sealed class RocketMqGroupService(GroupCoordinator groups)
             && (topic is null || group.IsSubscribed(topic) || entry.Offsets.Of(topic).Any())
         );
 
-    private static MemberList Report(Group? group, MemberReport report, GroupDecisionBuilder decision)
+    private static MemberList Report(Group? group, MemberReport report, bool mayGrow, GroupDecisionBuilder decision)
     {
         // A client that only reads must not create the group, or recreate it after a deletion.
         if (report is { Members: [], Commits: [] } && group is not ClassicGroup { IsRocketMq: true } && MayAdopt(group))
             return new() { IsPaused = decision.Image.IsHeld(report.Group) };
         if (Adopt(report.Group, group, decision) is not { } members)
             return new() { ErrorCode = ErrorCode.InconsistentGroupProtocol };
-        members.Report(report, decision);
-        RocketMqOffsets.Commit(report, members, decision);
+        members.Report(report, mayGrow, decision);
+        var errors = report.Commits.ConvertAll(commit => RocketMqOffsets.Commit(report.Group, commit, members, mayGrow, decision));
         var entry = decision.Table.Find(report.Group)!;
         return new()
         {
             IsPaused = entry.Group!.IsHeldIn(decision.Image),
+            CommitResults = errors.ConvertAll(error => new MemberList.CommitResult { ErrorCode = error }),
             ClientIds = [.. members.Connected.Select(member => member.Id)],
             Users = [.. members.Connected.Select(member => member.User)],
             Resets = [.. RocketMqOffsets.PositionsOf(entry.Offsets.All.Where(one => one.Offset.ReplacedUnderHold is not null), decision)],

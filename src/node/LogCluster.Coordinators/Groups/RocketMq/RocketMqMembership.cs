@@ -49,11 +49,12 @@ internal sealed class RocketMqMembership
     public RocketMqMember? HolderOf(TopicPartition queue) => _members.Values.FirstOrDefault(member => member.Locks.ContainsKey(queue));
 
     /// <summary>Replaces the members that are connected to one node.</summary>
-    public void Report(MemberReport report, GroupDecisionBuilder decision)
+    /// <param name="mayGrow">False ignores new members.</param>
+    public void Report(MemberReport report, bool mayGrow, GroupDecisionBuilder decision)
     {
         foreach (var member in _members.Values)
             member.Disconnect(report.Node);
-        foreach (var reported in report.Members)
+        foreach (var reported in report.Members.Where(one => mayGrow || _members.ContainsKey(one.Client.Id)))
             Admit(reported.Client, decision)?.Connect(report.Node, reported, decision.Timers.ElapsedMs);
         Store(decision, isForced: false);
     }

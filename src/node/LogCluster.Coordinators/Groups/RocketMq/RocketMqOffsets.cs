@@ -35,25 +35,23 @@ internal static class RocketMqOffsets
             ResetId = one.Offset.ReplacedUnderHold is null ? -1 : one.Offset.RecordOffset,
         };
 
-    /// <summary>Stores the changed offsets. Ignores a commit that precedes a reset, or whose queue another member has locked.</summary>
-    public static void Commit(MemberReport report, RocketMqMembership members, GroupDecisionBuilder decision)
+    /// <summary>Stores a commit, and ignores one that precedes a reset. Only the owner of a locked queue may commit.</summary>
+    /// <param name="mayGrow">False rejects the first commit for a queue.</param>
+    public static ErrorCode Commit(string groupId, MemberReport.Commit commit, RocketMqMembership members, bool mayGrow, GroupDecisionBuilder decision)
     {
-        foreach (var commit in report.Commits)
-        {
-            var (position, old) = (commit.Position, Find(report.Group, commit.Position, decision));
-            var isForeign =
-                commit.ClientId.Length > 0
-                && members.HolderOf(new(position.Topic, position.Partition)) is { } holder
-                && holder.Id != commit.ClientId;
-            var isDue = old is { ReplacedUnderHold: not null }
-                ? decision.Rules.MayOverwriteReset(hasFollowed: position.ResetId == old.RecordOffset)
-                : old?.Offset != position.Offset;
-            var isReplaced = decision.Image.FindTopic(position.Topic) is { } topic && topic.Id != position.TopicId;
-            if (isDue && !isForeign && !isReplaced)
-                Write(report.Group, position, replaced: null, decision);
-        }
-
+        var (position, old) = (commit.Position, Find(groupId, commit.Position, decision));
+        if (members.HolderOf(new(position.Topic, position.Partition)) is { } holder && holder.Id != commit.ClientId)
+            return ErrorCode.FencedMemberEpoch;
+        if (old is null && !mayGrow)
+            return ErrorCode.PolicyViolation;
+        var isDue = old is { ReplacedUnderHold: not null }
+            ? decision.Rules.MayOverwriteReset(hasFollowed: position.ResetId == old.RecordOffset)
+            : old?.Offset != position.Offset;
+        var isReplaced = decision.Image.FindTopic(position.Topic) is { } topic && topic.Id != position.TopicId;
+        if (isDue && !isReplaced)
+            Write(groupId, position, replaced: null, decision);
         decision.Apply();
+        return ErrorCode.None;
     }
 
     /// <summary>Resets offsets, records the change for <c>logctl offsets undo</c>, and returns the new positions.</summary>
