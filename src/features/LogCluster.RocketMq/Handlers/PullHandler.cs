@@ -49,6 +49,7 @@ internal sealed class PullHandler(
             await group.FlushAsync();
         var revision = group.Revision;
         var filter = FilterOf(request, group, queue, flags);
+        request.Reserve(filter.Expression.Length * MessageFilter.BytesPerCharacter);
         if (group.View?.IsPaused == true || !queue.Exists || node.Image.IsRestoring(queue.Topic))
         {
             await WaitUntilReadableAsync(request, queue, deadlineMs);

@@ -12,6 +12,9 @@ internal sealed class MessageFilter
     /// <summary>The filter type of lookups, which matches one of the keys or the message id. Clients cannot subscribe with it.</summary>
     public const string KeyType = "KEY";
 
+    /// <summary>The estimated memory of a parsed filter, relative to the length of its expression.</summary>
+    public const long BytesPerCharacter = 16;
+
     private const int BytesMax = short.MaxValue;
 
     private readonly Func<Message, bool> _matches;

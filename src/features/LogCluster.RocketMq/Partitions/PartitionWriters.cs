@@ -43,6 +43,8 @@ internal sealed class PartitionWriters(RocketMqContext node)
         return send.Result.Task;
     }
 
+    private static bool IsInvalid(ErrorCode error) => error is ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
+
     private async Task RunAsync(Writer writer)
     {
         while (TakeBatch(writer) is [_, ..] sends)
@@ -83,7 +85,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
         {
             // One invalid message must not fail the others.
             var isRepeated =
-                sends.Count > 1 && error is ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
+                sends.Count > 1 && IsInvalid(error);
             send.Result.SetResult(isRepeated ? await AppendAsync(writer, [send]) : new(error, offset));
             offset += send.Records.Count;
         }
@@ -104,7 +106,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
         if (result.Error == ErrorCode.None)
             writer.Sequence = ProducerSequence.Add(writer.Sequence, batch.RecordCount);
         // The log may contain this sequence, and would then discard the next batch as a duplicate.
-        else
+        else if (attempts > 1 || !IsInvalid(result.Error))
             writer.ProducerId = null;
         return result;
     }

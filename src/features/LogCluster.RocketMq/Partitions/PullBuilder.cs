@@ -13,8 +13,10 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
     private const int ScannedBytesMax = 1 << 20;
     private const int FilterStepsMax = 1_000_000;
 
-    private readonly MessageFilter _filter = new(pull.FilterType, pull.Filter);
     private readonly WireWriter _messages = new();
+
+    /// <summary>Parsed for the first message, so that a waiting pull holds only the text.</summary>
+    private MessageFilter? _filter;
 
     public PulledMessages Response { get; } = new() { NextOffset = pull.Offset };
 
@@ -23,7 +25,7 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
         || Response.NeededBytes > 0
         || Response.NextOffset >= pull.EndOffset
         || Response.ScannedBytes >= ScannedBytesMax
-        || _filter.Steps >= FilterStepsMax;
+        || _filter?.Steps >= FilterStepsMax;
 
     public void Add(IEnumerable<DecodedRange> ranges)
     {
@@ -53,6 +55,7 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
         if (IsFull)
             return false;
         var size = codec.SizeOf(message);
+        _filter ??= new(pull.FilterType, pull.Filter);
         if (_filter.Matches(message))
         {
             if (size > pull.BytesMax - _messages.Position)

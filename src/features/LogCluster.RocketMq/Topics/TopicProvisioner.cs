@@ -33,6 +33,9 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
 
     private readonly Dictionary<string, Task<TopicImage>> _creating = new(StringComparer.Ordinal);
 
+    /// <summary>The controller cannot charge a user for a group's topics, because the node creates them.</summary>
+    private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.NowMs));
+
     /// <summary>Creates a topic with the caller's permissions. It may already exist, with another queue count.</summary>
     public Task<TopicImage> CreateAsync(Request request, string name, int queueCount) =>
         request.Access.CheckCreation(name) is { } denial
@@ -54,6 +57,12 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
     {
         if (topics.Find(request, name, AclOperation.Write) is { } found)
             return found;
+        lock (_creating)
+        {
+            if (!_creating.ContainsKey(name) && !_mutations.TrySpend(new(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId), partitions: 1))
+                throw RemotingException.Of(ErrorCode.ThrottlingQuotaExceeded, $"create the topic {name}", "the user has exceeded its controller_mutation_rate quota");
+        }
+
         await CreateOnceAsync(PlanManaged(name, source), sender: null);
         // Somebody else may have created an ordinary topic of this name.
         return topics.Find(request, name, AclOperation.Write) ?? throw TopicDirectory.NotFound(name);
