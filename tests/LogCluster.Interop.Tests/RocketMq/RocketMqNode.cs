@@ -29,6 +29,7 @@ internal sealed class RocketMqNode(BrokerProcess process, int port) : IAsyncDisp
         [
             "-XX:TieredStopAtLevel=1",
             "-XX:+UseSerialGC",
+            "-Drmq.logback.configurationFile=rmq.client.logback.xml",
             $"-Duser.home={_home.FullName}",
             "-cp",
             $"{RocketMqFactAttribute.Libraries}/*",

@@ -21,7 +21,7 @@ public sealed class RocketMqToolTests
         await WaitForDeliveryAsync("workers", "first", 1);
         await WaitForDeliveryAsync("caches", "first", 1);
         await WaitForOutputAsync("offsets lag workers -o csv", "workers,jobs,0,1,1,0");
-        Assert.Matches("clustering.*rocketmq", await RunAsync("groups describe workers --members -o csv"));
+        Assert.Matches("clustering.*jobs-0", await RunAsync("groups describe workers --members -o csv"));
         Assert.Contains("is broadcasting", await RunAsync("groups diagnose caches"), StringComparison.Ordinal);
         var rejection = await node.Logctl("offsets reset caches --topic jobs --to earliest --execute").TryAsync();
         Assert.Contains("store them locally", rejection.Errors, StringComparison.Ordinal);
