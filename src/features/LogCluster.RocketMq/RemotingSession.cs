@@ -143,7 +143,7 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
             return new(error.Code) { Remark = error.Message };
         // Clients repeat their commits every five seconds.
         if (code != RequestCode.CommitOffset || error.Code is not (ResponseCode.Unavailable or ResponseCode.TopicNotFound))
-            node.Logger.LogRocketMqRequestDropped($"{code}", $"{Connection.Caller}", error.Message);
+            node.Logger.LogRocketMqRequestDropped($"{code}", $"{Connection.Caller.Principal}", $"{Connection.Remote}", error.Message);
         return null;
     }
 

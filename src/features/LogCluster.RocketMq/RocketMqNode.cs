@@ -66,8 +66,8 @@ internal sealed class RocketMqNode : ISessionProtocol
     public async Task DrainAsync()
     {
         Routes.Leave();
-        var deadlineMs = Node.NowMs + DrainMsMax;
-        while (Node.NowMs < deadlineMs && !Node.IsStopped && HasClientThatCanMove())
+        var deadlineMs = Node.MonotonicMs + DrainMsMax;
+        while (Node.MonotonicMs < deadlineMs && !Node.IsStopped && HasClientThatCanMove())
             await Node.DelayAsync(250);
         await _groups.All.Select(group => group.DemandReportAsync()).InOrderAsync();
     }

@@ -58,7 +58,7 @@ internal sealed class ClientTable(RocketMqContext node)
         while (await node.DelayAsync(1_000))
         {
             var stallMax = node.Budgets.Deliveries.AwaitedBytes + node.Budgets.Requests.AwaitedBytes > 0 ? ContendedStallMax : StallMax;
-            var activeMsMin = node.NowMs - IdleMsMax;
+            var activeMsMin = node.MonotonicMs - IdleMsMax;
             foreach (var dead in Where(client => client.ActiveMs < activeMsMin || client.Connection.SlowSendTime > stallMax))
                 dead.Connection.Dispose();
             lock (_clients)

@@ -29,7 +29,7 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
     public required long StoreHost { get; init; }
 
     /// <summary>The monotonic time of the last request.</summary>
-    public long ActiveMs { get; private set; } = node.NowMs;
+    public long ActiveMs { get; private set; } = node.MonotonicMs;
 
     public bool IsClosed => connection.Closed.IsCompleted || connection.Closing.IsCancellationRequested;
 
@@ -39,7 +39,7 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
     public bool Allows(AclOperation operation, string topic) =>
         new Access(node.Services.Authorizer, connection.Caller, "RocketMQ push").Allows(operation, Resource.Topic(topic));
 
-    public void OnRequest(Command request) => (_dialect, ActiveMs) = ((request.IsBinary, request.Language, request.Version), node.NowMs);
+    public void OnRequest(Command request) => (_dialect, ActiveMs) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs);
 
     public RocketMqGroup.Client Describe(string clientId) =>
         new()

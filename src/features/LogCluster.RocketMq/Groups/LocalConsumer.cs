@@ -45,13 +45,13 @@ internal sealed class LocalConsumer : IDisposable
     }
 
     /// <summary>Records the use of a queue. Returns false if the client's position belongs to a deleted topic of the same name.</summary>
-    public bool TryUse(MessageQueue queue, long nowMs)
+    public bool TryUse(MessageQueue queue, long monotonicMs)
     {
         if (!_queues.TryGetValue(queue.Key, out var known))
             Reserve(QueueBytes);
         else if (known.TopicId != queue.TopicId)
             return false;
-        _queues[queue.Key] = (queue.TopicId, nowMs);
+        _queues[queue.Key] = (queue.TopicId, monotonicMs);
         return true;
     }
 
@@ -63,9 +63,9 @@ internal sealed class LocalConsumer : IDisposable
     }
 
     /// <summary>Describes a member. A broadcasting member stores its offsets itself, so its queues have no lag to monitor.</summary>
-    public MemberReport.Member ToReport(long nowMs)
+    public MemberReport.Member ToReport(long monotonicMs)
     {
-        var allocated = _queues.Where(queue => !Member!.IsBroadcasting && nowMs - queue.Value.UsedMs < AllocatedMs);
+        var allocated = _queues.Where(queue => !Member!.IsBroadcasting && monotonicMs - queue.Value.UsedMs < AllocatedMs);
         return new()
         {
             Client = Member!,

@@ -44,7 +44,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
         if (!_consumers.TryGetValue(client, out var consumer))
             _consumers[client] = consumer = new(node.Budgets.Clients.ShareOf(client.Connection.Caller.Principal));
         if (consumer.Member is null)
-            consumer.SeenMs = node.NowMs;
+            consumer.SeenMs = node.MonotonicMs;
     }
 
     /// <summary>Records a heartbeat, and returns whether the member is new or has changed.</summary>
@@ -53,7 +53,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
         lock (sync)
         {
             var consumer = _consumers.GetValueOrDefault(client);
-            consumer?.SeenMs = node.NowMs;
+            consumer?.SeenMs = node.MonotonicMs;
             var wasMember = consumer?.Member is not null;
             var hasChanged = consumer?.SetMember(member) == true;
             Revision += hasChanged && wasMember ? 1 : 0;
@@ -88,7 +88,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     public bool TryUse(RemotingClient client, MessageQueue queue)
     {
         lock (sync)
-            return _consumers.GetValueOrDefault(client)?.TryUse(queue, node.NowMs) != false;
+            return _consumers.GetValueOrDefault(client)?.TryUse(queue, node.MonotonicMs) != false;
     }
 
     /// <inheritdoc cref="LocalConsumer.Forget"/>
@@ -109,7 +109,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
             var position = queue.At(offset);
             if (_resets.GetValueOrDefault(queue.Key) is { IsFollowed: true } reset)
                 position.ResetId = reset.Position.ResetId;
-            return _commits.Add(client, position, node.NowMs);
+            return _commits.Add(client, position, node.MonotonicMs);
         }
     }
 
@@ -171,19 +171,19 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     {
         lock (sync)
         {
-            var nowMs = node.NowMs;
+            var monotonicMs = node.MonotonicMs;
             foreach (
-                var (gone, _) in _consumers.Where(one => one.Key.IsClosed || nowMs - one.Value.SeenMs > ClientTable.IdleMsMax).ToList()
+                var (gone, _) in _consumers.Where(one => one.Key.IsClosed || monotonicMs - one.Value.SeenMs > ClientTable.IdleMsMax).ToList()
             )
                 Leave(gone);
-            var commits = _commits.ToReport(nowMs);
+            var commits = _commits.ToReport(monotonicMs);
             var report = new MemberReport
             {
                 Group = id,
                 Node = node.Self.Value,
                 Members =
                 [
-                    .. _consumers.Values.Where(consumer => consumer.Member is not null).Select(consumer => consumer.ToReport(nowMs)),
+                    .. _consumers.Values.Where(consumer => consumer.Member is not null).Select(consumer => consumer.ToReport(monotonicMs)),
                 ],
                 Commits = commits.ConvertAll(pending => pending.Commit),
             };

@@ -17,18 +17,18 @@ internal sealed class PendingCommits
     public int Count => _entries.Count;
 
     /// <summary>Queues a commit. Returns its result, which is REQUEST_TIMED_OUT until the coordinator has responded.</summary>
-    public MemberList.CommitResult Add(RemotingClient client, RocketMqGroup.Position position, long nowMs)
+    public MemberList.CommitResult Add(RemotingClient client, RocketMqGroup.Position position, long monotonicMs)
     {
         var key = (client, new TopicPartition(position.Topic, position.Partition));
         var result = _entries.GetValueOrDefault(key)?.Result ?? new() { ErrorCode = ErrorCode.RequestTimedOut };
-        _entries[key] = new(key, new() { ClientId = client.Id ?? "", Position = position }, nowMs, _sequence++, result);
+        _entries[key] = new(key, new() { ClientId = client.Id ?? "", Position = position }, monotonicMs, _sequence++, result);
         return result;
     }
 
     /// <summary>Returns the commits in arrival order. Drops old ones, whose clients have since committed through another node.</summary>
-    public List<Entry> ToReport(long nowMs)
+    public List<Entry> ToReport(long monotonicMs)
     {
-        foreach (var old in _entries.Values.Where(entry => nowMs - entry.AtMs > RocketMqContext.OneWayRetryMs).ToList())
+        foreach (var old in _entries.Values.Where(entry => monotonicMs - entry.AtMs > RocketMqContext.OneWayRetryMs).ToList())
             _entries.Remove(old.Key);
         return [.. _entries.Values.OrderBy(entry => entry.Sequence)];
     }

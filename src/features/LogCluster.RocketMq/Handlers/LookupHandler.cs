@@ -35,7 +35,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
                 "The offset id is not a position in this topic. Look the message up by its message id."
             );
         var queue = topics.QueueOf(request, topic, position.Partition, AclOperation.Read);
-        return await reader.WaitForQuotaAsync(request, node.NowMs + ScanMsMax)
+        return await reader.WaitForQuotaAsync(request, node.MonotonicMs + ScanMsMax)
             ? await reader.ReadOneAsync(request, queue, position.Offset)
             : throw new RemotingException(ResponseCode.Unavailable, "The user has exceeded its consumer_byte_rate quota.");
     }
@@ -43,7 +43,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
     /// <summary>Handles request 12, which finds messages by one of their keys or by their message id.</summary>
     public async Task<Command> QueryAsync(Request request)
     {
-        var (command, deadlineMs) = (request.Command, node.NowMs + ScanMsMax);
+        var (command, deadlineMs) = (request.Command, node.MonotonicMs + ScanMsMax);
         var topic = Names.KafkaTopic(command["topic"]);
         if (command.Optional("indexType") == "T")
             throw RemotingException.Unsupported("lookups by tag");
@@ -83,7 +83,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
     {
         while (pull.Offset < pull.EndOffset && pull.CountMax > 0)
         {
-            if (node.NowMs >= deadlineMs || !await reader.WaitForQuotaAsync(request, deadlineMs))
+            if (node.MonotonicMs >= deadlineMs || !await reader.WaitForQuotaAsync(request, deadlineMs))
                 return false;
             (pull.BytesMax, pull.WaitMs) = (BytesMax - found.Position, 100);
             var pulled = await reader.PullAsync(request, queue, pull);

@@ -42,7 +42,7 @@ internal sealed class PullHandler(
     {
         var command = request.Command;
         var (flags, offset) = (command.Int("sysFlag"), command.Long("queueOffset"));
-        var deadlineMs = node.NowMs + ((flags & WaitsFlag) == 0 ? 0 : Math.Clamp(command.Long("suspendTimeoutMillis"), 0, WaitMsMax));
+        var deadlineMs = node.MonotonicMs + ((flags & WaitsFlag) == 0 ? 0 : Math.Clamp(command.Long("suspendTimeoutMillis"), 0, WaitMsMax));
         var queue = topics.QueueOf(request, AclOperation.Read);
         var group = groups.Enter(request, Names.KafkaGroup(command["consumerGroup"]));
         if (group.View is null)
@@ -112,7 +112,7 @@ internal sealed class PullHandler(
     /// <summary>Waits for one interval, and longer for a missing topic, so that the client does not spin.</summary>
     private async Task WaitUntilReadableAsync(Request request, MessageQueue queue, long deadlineMs)
     {
-        while (node.NowMs < deadlineMs && await node.DelayAsync(PollMs))
+        while (node.MonotonicMs < deadlineMs && await node.DelayAsync(PollMs))
         {
             if (request.Client.IsClosed || node.Image.FindTopic(queue.Topic) is not null)
                 return;
@@ -144,7 +144,7 @@ internal sealed class PullHandler(
                 Filter = filter.Expression,
             };
             var pulled = await reader.ReserveAndPullAsync(request, queue, pull);
-            waitMs = (int)Math.Min(deadlineMs - node.NowMs, RocketMqContext.WaitMsMax);
+            waitMs = (int)Math.Min(deadlineMs - node.MonotonicMs, RocketMqContext.WaitMsMax);
             if (!isWanted() || pulled.ErrorCode != ErrorCode.None || pulled.NextOffset > offset || waitMs <= 0 || request.Client.IsClosed)
                 return pulled;
         }

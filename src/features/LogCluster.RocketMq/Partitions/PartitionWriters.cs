@@ -27,7 +27,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
     /// <param name="sender">Null writes with the node's permissions, after the caller has checked permissions and quotas.</param>
     public Task<RoutedResult> WriteAsync(Sender? sender, TopicImage topic, int partition, List<OutgoingRecord> records, int retryMs)
     {
-        var send = new Send(records, node.NowMs + retryMs);
+        var send = new Send(records, node.MonotonicMs + retryMs);
         lock (_writers)
         {
             if (!_writers.TryGetValue((sender?.Caller, topic.Id, partition), out var writer))
@@ -101,7 +101,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
         var result = await node.RetryAsync(
             () => TryAppendAsync(writer, batch, isRetry: attempts++ > 0),
             one => one.Error,
-            sends.Max(send => send.DeadlineMs) - node.NowMs
+            sends.Max(send => send.DeadlineMs) - node.MonotonicMs
         );
         if (result.Error == ErrorCode.None)
             writer.Sequence = ProducerSequence.Add(writer.Sequence, batch.RecordCount);

@@ -109,7 +109,7 @@ internal sealed class QueueReader(RocketMqContext node)
     {
         while (node.Services.Quotas.IsOverFetchQuota(request.QuotaClient))
         {
-            if (!await node.DelayAsync(100) || node.NowMs >= deadlineMs || request.Client.IsClosed)
+            if (!await node.DelayAsync(100) || node.MonotonicMs >= deadlineMs || request.Client.IsClosed)
                 return false;
         }
 

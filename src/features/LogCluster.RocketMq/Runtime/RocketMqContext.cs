@@ -73,7 +73,7 @@ internal sealed class RocketMqContext : ILinkHost
     public TimeProvider Time => Host.Node.Runtime.Time;
 
     /// <summary>The monotonic time, which all deadlines use.</summary>
-    public long NowMs => Time.MonotonicMs();
+    public long MonotonicMs => Time.MonotonicMs();
 
     public bool IsStopped => Host.Stopping.IsCancellationRequested;
 
@@ -99,11 +99,11 @@ internal sealed class RocketMqContext : ILinkHost
     /// <summary>Repeats an attempt while its error is retriable, and returns the last result.</summary>
     public async Task<T> RetryAsync<T>(Func<Task<T>> attempt, Func<T, ErrorCode> errorOf, long timeoutMs = RetryMs)
     {
-        var deadlineMs = NowMs + timeoutMs;
+        var deadlineMs = MonotonicMs + timeoutMs;
         for (var pauseMs = RetryPauseMs; ; pauseMs = Math.Min(2 * pauseMs, 4 * RetryPauseMs))
         {
             var result = await attempt();
-            if (!errorOf(result).IsRetriable() || NowMs + pauseMs > deadlineMs || !await DelayAsync(pauseMs))
+            if (!errorOf(result).IsRetriable() || MonotonicMs + pauseMs > deadlineMs || !await DelayAsync(pauseMs))
                 return result;
         }
     }

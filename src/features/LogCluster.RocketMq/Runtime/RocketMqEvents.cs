@@ -23,9 +23,9 @@ internal static partial class RocketMqEvents
     [LoggerMessage(
         EventId = EventIds.RocketMqRequestDropped,
         Level = LogLevel.Warning,
-        Message = "The RocketMQ request {Request} of {Client} failed, and the client cannot be notified: {Reason}"
+        Message = "The RocketMQ request {Request} of {Principal} at {Remote} failed, and the client cannot be notified: {Reason}"
     )]
-    public static partial void LogRocketMqRequestDropped(this ILogger logger, string request, string client, string reason);
+    public static partial void LogRocketMqRequestDropped(this ILogger logger, string request, string principal, string remote, string reason);
 
     [LoggerMessage(
         EventId = EventIds.RocketMqLookupIncomplete,

@@ -34,7 +34,7 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
     private readonly Dictionary<string, Task<TopicImage>> _creating = new(StringComparer.Ordinal);
 
     /// <summary>The controller cannot charge a user for a group's topics, because the node creates them.</summary>
-    private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.NowMs));
+    private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.MonotonicMs));
 
     /// <summary>Creates a topic with the caller's permissions. It may already exist, with another queue count.</summary>
     public Task<TopicImage> CreateAsync(Request request, string name, int queueCount) =>

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
+using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Records.Compression;
 
@@ -9,7 +10,8 @@ namespace LogCluster.RocketMq.Wire;
 internal static class BodyCompression
 {
     private const int CompressedFlag = 1;
-    private const int StepBytes = 64 << 10;
+
+    private static int StepBytes => Knob.Of(64 << 10);
 
     /// <summary>Returns the uncompressed body. Throws <see cref="RemotingException"/> if it is corrupt or exceeds the limit.</summary>
     /// <param name="systemFlags">Bit 0 marks a compressed body, and bits 8 to 10 select the codec.</param>

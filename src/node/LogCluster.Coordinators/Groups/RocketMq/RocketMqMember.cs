@@ -29,13 +29,13 @@ internal sealed class RocketMqMember(string id, string user, string host)
     public SortedDictionary<TopicPartition, QueueLease> Locks { get; } = [];
 
     /// <summary>Rebuilds a member after a failover, with a full session and the given lock expiry time.</summary>
-    public static RocketMqMember Load(ClassicMember stored, long nowMs, long locksExpireMs)
+    public static RocketMqMember Load(ClassicMember stored, long monotonicMs, long locksExpireMs)
     {
         var assignment = ConsumerProtocol.ReadAssignment(stored.Assignment) ?? new();
         var data = VersionPrefix.Decode<RocketMqMemberData>(assignment.UserData ?? default) ?? new();
         var member = new RocketMqMember(stored.Id, data.User, stored.ClientHost.TrimStart('/'));
         foreach (var held in data.Locks)
-            member.Locks[new(held.Topic, held.Partition)] = new(held.Connection, held.RequestId, locksExpireMs, held.HasEarlierGrant ? locksExpireMs : nowMs);
+            member.Locks[new(held.Topic, held.Partition)] = new(held.Connection, held.RequestId, locksExpireMs, held.HasEarlierGrant ? locksExpireMs : monotonicMs);
         if (!data.IsConnected)
             return member;
         var topics = ConsumerProtocol.ReadSubscription(stored.MetadataOf(ConsumerProtocol.RocketMq))?.Topics ?? [];
@@ -49,28 +49,28 @@ internal sealed class RocketMqMember(string id, string user, string host)
             },
             Queues = [.. assignment.Partitions().Select(one => new RocketMqGroup.Queue { Topic = one.Topic, Partition = one.Partition })],
         };
-        member.Connect(UnknownNode, report, nowMs);
+        member.Connect(UnknownNode, report, monotonicMs);
         return member;
     }
 
-    public void Connect(int node, MemberReport.Member report, long nowMs)
+    public void Connect(int node, MemberReport.Member report, long monotonicMs)
     {
         _reports.Remove(UnknownNode);
-        _reports[node] = (report, nowMs + SessionTimeoutMs);
+        _reports[node] = (report, monotonicMs + SessionTimeoutMs);
     }
 
     public void Disconnect(int node) => _reports.Remove(node);
 
-    public void Expire(long nowMs)
+    public void Expire(long monotonicMs)
     {
-        foreach (var (node, _) in _reports.Where(report => report.Value.ExpiresMs <= nowMs).ToList())
+        foreach (var (node, _) in _reports.Where(report => report.Value.ExpiresMs <= monotonicMs).ToList())
             _reports.Remove(node);
-        foreach (var (queue, _) in Locks.Where(held => held.Value.ExpiresMs <= nowMs).ToList())
+        foreach (var (queue, _) in Locks.Where(held => held.Value.ExpiresMs <= monotonicMs).ToList())
             Locks.Remove(queue);
     }
 
     /// <summary>Encodes the member like a Kafka consumer, whose assignment lists the queues that it pulls.</summary>
-    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused, long nowMs)
+    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused, long monotonicMs)
     {
         var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
         var data = new RocketMqMemberData
@@ -87,7 +87,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
                     Partition = queue.Partition,
                     Connection = held.Connection,
 RequestId = held.RequestId,
-HasEarlierGrant = held.EarlierGrantsExpireMs > nowMs,
+HasEarlierGrant = held.EarlierGrantsExpireMs > monotonicMs,
                 }
             );
         var topics = Client?.Subscriptions.Select(subscription => subscription.Topic) ?? [];

@@ -31,9 +31,9 @@ internal sealed class RocketMqMembership
     public RocketMqMembership(ClassicGroup group, GroupDecisionBuilder decision)
     {
         _group = group;
-        var nowMs = decision.Timers.ElapsedMs;
+        var monotonicMs = decision.Timers.ElapsedMs;
         foreach (var stored in group.Members)
-            _members.Add(stored.Id, RocketMqMember.Load(stored, nowMs, nowMs + decision.Rules.QueueLockAfterLoadingMs));
+            _members.Add(stored.Id, RocketMqMember.Load(stored, monotonicMs, monotonicMs + decision.Rules.QueueLockAfterLoadingMs));
         ScheduleExpiry(decision);
     }
 
@@ -44,7 +44,7 @@ internal sealed class RocketMqMembership
     /// <summary>The last offset reset by a RocketMQ tool; null if this coordinator has seen none.</summary>
     public RecentReset? LastReset { get; set; }
 
-    public bool HasRevokedAll(long nowMs) => nowMs - _pausedSinceMs >= RevocationMs;
+    public bool HasRevokedAll(long monotonicMs) => monotonicMs - _pausedSinceMs >= RevocationMs;
 
     public RocketMqMember? HolderOf(TopicPartition queue) => _members.Values.FirstOrDefault(member => member.Locks.ContainsKey(queue));
 
@@ -114,11 +114,11 @@ member.Locks[queue] = held.Renewed(ConnectionOf(request.Client), request.Request
     /// <summary>Removes expired reports, locks and members, and writes the group record if it has changed.</summary>
     private void Store(GroupDecisionBuilder decision, bool isForced)
     {
-        var nowMs = decision.Timers.ElapsedMs;
-        _pausedSinceMs = _group.IsHeldIn(decision.Image) ? _pausedSinceMs ?? nowMs : null;
+        var monotonicMs = decision.Timers.ElapsedMs;
+        _pausedSinceMs = _group.IsHeldIn(decision.Image) ? _pausedSinceMs ?? monotonicMs : null;
         foreach (var member in _members.Values.ToList())
         {
-            member.Expire(nowMs);
+            member.Expire(monotonicMs);
             if (!member.IsConnected && decision.Rules.MayRemoveDisconnected(holdsLocks: member.Locks.Count > 0))
                 _members.Remove(member.Id);
         }
@@ -126,7 +126,7 @@ member.Locks[queue] = held.Renewed(ConnectionOf(request.Client), request.Request
         var locked = new HashSet<TopicPartition>();
         Invariant.Check(_members.Values.SelectMany(member => member.Locks.Keys).All(locked.Add));
         ScheduleExpiry(decision);
-        var members = _members.Values.Select(member => member.ToRecord(isPaused: _pausedSinceMs is not null, nowMs)).ToList();
+        var members = _members.Values.Select(member => member.ToRecord(isPaused: _pausedSinceMs is not null, monotonicMs)).ToList();
         if (isForced || members.Count != _group.Members.Count || !members.TrueForAll(IsStored))
             decision.Apply(GroupRecords.Group(_group.Id, RecordOf(members, _group.Generation, decision.TimestampMs)));
         Invariant.Check(_group.IsRocketMq && _group.Members.Count == _members.Count);

@@ -57,11 +57,11 @@ internal static class RocketMqOffsets
     /// <summary>Resets offsets, records the change for <c>logctl offsets undo</c>, and returns the new positions.</summary>
     public static List<RocketMqGroup.Position> Reset(ResetGroupOffsets request, RocketMqMembership members, GroupDecisionBuilder decision)
     {
-        var nowMs = decision.Timers.ElapsedMs;
+        var monotonicMs = decision.Timers.ElapsedMs;
         if (
             members.LastReset is { } last
             && last.Command == request.Command
-            && nowMs - last.AtMs < RepeatMsMax
+            && monotonicMs - last.AtMs < RepeatMsMax
             && last.Nodes.Add(request.Node)
         )
             return last.Positions;
@@ -83,7 +83,7 @@ internal static class RocketMqOffsets
             decision.Table.Resets.Write(request.Group, moves, decision);
         decision.Apply();
         decision.Requester?.Audit($"reset the offsets of group/{request.Group}: {request.Command}");
-        members.LastReset = new(request.Command, nowMs, [request.Node], request.Positions);
+        members.LastReset = new(request.Command, monotonicMs, [request.Node], request.Positions);
         return request.Positions;
     }
 
