@@ -37,8 +37,8 @@ public sealed class ResourceLeakTests
         ["consumer group"] = (["ConsumerGroup"], ConsumerGroup),
         ["streams group"] = (["StreamsGroup"], StreamsGroup),
         ["share group"] = (["ShareGroup", "ShareSnapshot", "ShareUpdate"], ShareGroup),
-        ["RocketMQ group"] = ([], RocketMqGroup),
-        ["RocketMQ exchange"] = ([], RocketMqExchange),
+        ["RocketMQ group"] = ([], InNamespace(RocketMqGroup)),
+        ["RocketMQ exchange"] = ([], InNamespace(RocketMqExchange)),
         ["transactional id"] = (["TransactionLog"], (node, name) => node.Use(connection => connection.InitAsync(name))),
         ["ACL"] = (["AccessControlEntry", "RemoveAccessControlEntry"], AccessRule),
         ["quota"] = (["ClientQuota"], Quota),
@@ -150,7 +150,8 @@ public sealed class ResourceLeakTests
                 node.Disconnect();
             }
 
-            node.Wait(400);
+            // The producer of an idle RocketMQ sender expires within twenty minutes.
+            node.Wait(kind.StartsWith("RocketMQ", StringComparison.Ordinal) ? 1_300 : 400);
             return CollectionCensus.Of(node.Broker.Node);
         }
     }
@@ -306,6 +307,10 @@ public sealed class ResourceLeakTests
         DeleteGroup(node, name);
     }
 
+    /// <summary>Uses one tenant for all cycles, because a memory pool caches the shares of up to 4,096 idle tenants.</summary>
+    private static Action<MessageBroker, string> InNamespace(Action<MessageBroker, string> cycle) =>
+        (node, name) => cycle(node, $"shop%{name}");
+
     private static void RocketMqGroup(MessageBroker node, string name)
     {
         Run(node, async connection =>
@@ -317,10 +322,10 @@ public sealed class ResourceLeakTests
             await client.PullAsync(name, $"%RETRY%{name}", 0, "suspendTimeoutMillis=5000").ExpectAsync();
             await client.CallAsync(client.LockRequestOf(RequestCode.UnlockQueues, name, name)).ExpectAsync();
             foreach (var suffix in (string[])["", ".rmq.retry", ".rmq.dlq"])
-                await connection.DeleteTopicAsync(name + suffix);
+                await connection.DeleteTopicAsync(Names.KafkaTopic(name) + suffix);
         });
         node.Wait(2);
-        DeleteGroup(node, name);
+        DeleteGroup(node, Names.KafkaGroup(name));
     }
 
     private static void RocketMqExchange(MessageBroker node, string name) => Run(node, async connection =>
@@ -331,7 +336,7 @@ public sealed class ResourceLeakTests
                 await client.SendAsync(name, "m", properties);
             await node.Broker.Delay(TimeSpan.FromSeconds(2));
             Assert.NotEmpty(client.Pushed);
-            await connection.DeleteTopicAsync(name);
+            await connection.DeleteTopicAsync(Names.KafkaTopic(name));
         });
 
     private static void Commit(MessageBroker node, string group) => Run(node, async connection =>
