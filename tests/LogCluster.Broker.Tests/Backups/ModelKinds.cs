@@ -161,6 +161,7 @@ internal static class ModelKinds
         {
             Create = async client =>
             {
+                await client.Kafka.CreateTopicAsync(client.Name, 1);
                 using var consumer = await client.Cluster.OpenRocketMqAsync(1);
                 await consumer.FailAsync(client.Name, client.Name, 1, 6, -1);
             },
