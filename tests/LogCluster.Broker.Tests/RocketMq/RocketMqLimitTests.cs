@@ -16,8 +16,7 @@ public sealed class RocketMqLimitTests : IDisposable
     public void Dispose() => _broker.Dispose();
 
     [Fact]
-    public void The_offset_limit_rejects_only_new_offsets() =>
-        RunWithLimit("offset_limit", async shop =>
+    public void The_offset_limit_rejects_only_new_offsets() => RunWithLimit("offset_limit", async shop =>
         {
             await shop.CommitAsync(Group, Topic, 0);
             await shop.PullAsync(Group, Topic, 1, "sysFlag=5 commitOffset=1");
@@ -27,8 +26,7 @@ public sealed class RocketMqLimitTests : IDisposable
         });
 
     [Fact]
-    public void A_rejected_message_does_not_use_up_a_producer_id() =>
-        RunWithLimit("producer_limit", async shop =>
+    public void A_rejected_message_does_not_use_up_a_producer_id() => RunWithLimit("producer_limit", async shop =>
         {
             var tooLargeWithOverhead = new string('x', (4 << 20) + (256 << 10));
             await shop.CallAsync(RocketMqClient.SendOf(Topic, tooLargeWithOverhead)).ExpectAsync(ResponseCode.MessageIllegal);
@@ -36,8 +34,7 @@ public sealed class RocketMqLimitTests : IDisposable
         });
 
     [Fact]
-    public void The_mutation_quota_covers_the_topics_of_groups() =>
-        RunWithLimit("controller_mutation_rate", async shop =>
+    public void The_mutation_quota_covers_the_topics_of_groups() => RunWithLimit("controller_mutation_rate", async shop =>
         {
             var remarks = new List<string?>();
             for (var group = 0; group < 20; group++)
@@ -46,11 +43,15 @@ public sealed class RocketMqLimitTests : IDisposable
         });
 
     [Fact]
-    public void Waiting_pulls_are_charged_for_the_filter_of_their_heartbeat() =>
-        RunWithLimit("offset_limit", async shop =>
+    public void Waiting_pulls_are_charged_for_the_filter_of_their_heartbeat() => RunWithLimit("offset_limit", async shop =>
         {
             var subscription = $$"""{"topic":"{{Topic}}","subString":"{{string.Join("||", Enumerable.Range(0, 5_000))}}"}""";
-            await shop.CallAsync(RequestCode.Heartbeat, "", $$"""{"clientID":"c","consumerDataSet":[{"groupName":"{{Group}}","subscriptionDataSet":[{{subscription}}]}]}""").ExpectAsync();
+            await shop.CallAsync(
+                    RequestCode.Heartbeat,
+                    "",
+                    $$"""{"clientID":"c","consumerDataSet":[{"groupName":"{{Group}}","subscriptionDataSet":[{{subscription}}]}]}"""
+                )
+                .ExpectAsync();
             var pulls = Enumerable.Range(0, 1_000).Select(_ => shop.PullAsync(Group, Topic, 1, "sysFlag=2 suspendTimeoutMillis=4000"));
             Assert.Contains(await Task.WhenAll(pulls), response => response.Code == (int)ResponseCode.Unavailable);
         });

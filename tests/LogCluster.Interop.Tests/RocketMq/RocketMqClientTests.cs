@@ -102,7 +102,12 @@ public sealed class RocketMqClientTests
     {
         var signed = Encoding.UTF8.GetBytes($"{key[0]}empty");
         var hmac = CryptographicOperations.HmacData(HashAlgorithmName.SHA1, Encoding.UTF8.GetBytes(key[1]), signed);
-        var fields = new JsonObject { ["AccessKey"] = key[0], ["consumerGroup"] = "empty", ["Signature"] = Convert.ToBase64String(hmac) };
+        var fields = new JsonObject
+        {
+            ["AccessKey"] = key[0],
+            ["consumerGroup"] = "empty",
+            ["Signature"] = Convert.ToBase64String(hmac),
+        };
         var header = Encoding.UTF8.GetBytes($$"""{"code":38,"opaque":1,"flag":0,"extFields":{{fields.ToJsonString()}}}""");
         var (stream, lengths) = (client.GetStream(), new byte[8]);
         BinaryPrimitives.WriteInt32BigEndian(lengths, 4 + header.Length);

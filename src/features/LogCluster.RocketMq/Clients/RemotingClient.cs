@@ -39,7 +39,8 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
     public bool Allows(AclOperation operation, string topic) =>
         new Access(node.Services.Authorizer, connection.Caller, "RocketMQ push").Allows(operation, Resource.Topic(topic));
 
-    public void OnRequest(Command request) => (_dialect, ActiveMs) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs);
+    public void OnRequest(Command request) =>
+        (_dialect, ActiveMs) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs);
 
     public RocketMqGroup.Client Describe(string clientId) =>
         new()

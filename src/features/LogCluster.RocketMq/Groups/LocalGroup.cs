@@ -173,7 +173,9 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
         {
             var monotonicMs = node.MonotonicMs;
             foreach (
-                var (gone, _) in _consumers.Where(one => one.Key.IsClosed || monotonicMs - one.Value.SeenMs > ClientTable.IdleMsMax).ToList()
+                var (gone, _) in _consumers
+                    .Where(one => one.Key.IsClosed || monotonicMs - one.Value.SeenMs > ClientTable.IdleMsMax)
+                    .ToList()
             )
                 Leave(gone);
             var commits = _commits.ToReport(monotonicMs);

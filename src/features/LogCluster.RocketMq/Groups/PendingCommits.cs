@@ -46,5 +46,11 @@ internal sealed class PendingCommits
 
     public void Clear() => _entries.Clear();
 
-    internal sealed record Entry((RemotingClient, TopicPartition) Key, MemberReport.Commit Commit, long AtMs, long Sequence, MemberList.CommitResult Result);
+    internal sealed record Entry(
+        (RemotingClient, TopicPartition) Key,
+        MemberReport.Commit Commit,
+        long AtMs,
+        long Sequence,
+        MemberList.CommitResult Result
+    );
 }

@@ -43,7 +43,8 @@ internal sealed class PartitionWriters(RocketMqContext node)
         return send.Result.Task;
     }
 
-    private static bool IsInvalid(ErrorCode error) => error is ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
+    private static bool IsInvalid(ErrorCode error) =>
+        error is ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
 
     private async Task RunAsync(Writer writer)
     {
@@ -84,8 +85,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
         foreach (var send in sends)
         {
             // One invalid message must not fail the others.
-            var isRepeated =
-                sends.Count > 1 && IsInvalid(error);
+            var isRepeated = sends.Count > 1 && IsInvalid(error);
             send.Result.SetResult(isRepeated ? await AppendAsync(writer, [send]) : new(error, offset));
             offset += send.Records.Count;
         }

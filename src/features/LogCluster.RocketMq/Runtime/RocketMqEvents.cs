@@ -25,7 +25,13 @@ internal static partial class RocketMqEvents
         Level = LogLevel.Warning,
         Message = "The RocketMQ request {Request} of {Principal} at {Remote} failed, and the client cannot be notified: {Reason}"
     )]
-    public static partial void LogRocketMqRequestDropped(this ILogger logger, string request, string principal, string remote, string reason);
+    public static partial void LogRocketMqRequestDropped(
+        this ILogger logger,
+        string request,
+        string principal,
+        string remote,
+        string reason
+    );
 
     [LoggerMessage(
         EventId = EventIds.RocketMqLookupIncomplete,

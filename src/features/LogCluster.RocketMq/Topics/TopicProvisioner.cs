@@ -59,8 +59,15 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
             return found;
         lock (_creating)
         {
-            if (!_creating.ContainsKey(name) && !_mutations.TrySpend(new(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId), partitions: 1))
-                throw RemotingException.Of(ErrorCode.ThrottlingQuotaExceeded, $"create the topic {name}", "the user has exceeded its controller_mutation_rate quota");
+            if (
+                !_creating.ContainsKey(name)
+                && !_mutations.TrySpend(new(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId), partitions: 1)
+            )
+                throw RemotingException.Of(
+                    ErrorCode.ThrottlingQuotaExceeded,
+                    $"create the topic {name}",
+                    "the user has exceeded its controller_mutation_rate quota"
+                );
         }
 
         await CreateOnceAsync(PlanManaged(name, source), sender: null);

@@ -35,7 +35,12 @@ internal sealed class RocketMqMember(string id, string user, string host)
         var data = VersionPrefix.Decode<RocketMqMemberData>(assignment.UserData ?? default) ?? new();
         var member = new RocketMqMember(stored.Id, data.User, stored.ClientHost.TrimStart('/'));
         foreach (var held in data.Locks)
-            member.Locks[new(held.Topic, held.Partition)] = new(held.Connection, held.RequestId, locksExpireMs, held.HasEarlierGrant ? locksExpireMs : monotonicMs);
+            member.Locks[new(held.Topic, held.Partition)] = new(
+                held.Connection,
+                held.RequestId,
+                locksExpireMs,
+                held.HasEarlierGrant ? locksExpireMs : monotonicMs
+            );
         if (!data.IsConnected)
             return member;
         var topics = ConsumerProtocol.ReadSubscription(stored.MetadataOf(ConsumerProtocol.RocketMq))?.Topics ?? [];
@@ -86,8 +91,8 @@ internal sealed class RocketMqMember(string id, string user, string host)
                     Topic = queue.Topic,
                     Partition = queue.Partition,
                     Connection = held.Connection,
-RequestId = held.RequestId,
-HasEarlierGrant = held.EarlierGrantsExpireMs > monotonicMs,
+                    RequestId = held.RequestId,
+                    HasEarlierGrant = held.EarlierGrantsExpireMs > monotonicMs,
                 }
             );
         var topics = Client?.Subscriptions.Select(subscription => subscription.Topic) ?? [];

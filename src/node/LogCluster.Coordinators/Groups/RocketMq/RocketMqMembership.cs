@@ -68,7 +68,11 @@ internal sealed class RocketMqMembership
         foreach (var queue in granted.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
             var held = member.Locks.GetValueOrDefault(queue, QueueLease.None);
-member.Locks[queue] = held.Renewed(ConnectionOf(request.Client), request.RequestId, decision.Timers.ElapsedMs + GroupRules.QueueLockMs);
+            member.Locks[queue] = held.Renewed(
+                ConnectionOf(request.Client),
+                request.RequestId,
+                decision.Timers.ElapsedMs + GroupRules.QueueLockMs
+            );
         }
 
         Store(decision, isForced: granted.Count > 0);
@@ -82,7 +86,10 @@ member.Locks[queue] = held.Renewed(ConnectionOf(request.Client), request.Request
             return;
         foreach (var queue in request.Queues.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
-            if (member.Locks.TryGetValue(queue, out var held) && decision.Rules.MayUnlock(held.Precedes(ConnectionOf(request.Client), request.RequestId)))
+            if (
+                member.Locks.TryGetValue(queue, out var held)
+                && decision.Rules.MayUnlock(held.Precedes(ConnectionOf(request.Client), request.RequestId))
+            )
                 member.Locks[queue] = held.Released();
         }
 

@@ -37,7 +37,13 @@ internal static class RocketMqOffsets
 
     /// <summary>Stores a commit, and ignores one that precedes a reset. Only the owner of a locked queue may commit.</summary>
     /// <param name="mayGrow">False rejects the first commit for a queue.</param>
-    public static ErrorCode Commit(string groupId, MemberReport.Commit commit, RocketMqMembership members, bool mayGrow, GroupDecisionBuilder decision)
+    public static ErrorCode Commit(
+        string groupId,
+        MemberReport.Commit commit,
+        RocketMqMembership members,
+        bool mayGrow,
+        GroupDecisionBuilder decision
+    )
     {
         var (position, old) = (commit.Position, Find(groupId, commit.Position, decision));
         if (members.HolderOf(new(position.Topic, position.Partition)) is { } holder && holder.Id != commit.ClientId)
