@@ -1,5 +1,3 @@
-using LogCluster.Core;
-using LogCluster.Protocol;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Runtime;
 

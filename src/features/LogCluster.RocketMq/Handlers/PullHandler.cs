@@ -1,5 +1,6 @@
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
+using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;

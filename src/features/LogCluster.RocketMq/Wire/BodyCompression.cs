@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
-using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Records.Compression;
 
