@@ -1,4 +1,6 @@
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+namespace LogCluster.Core.Tests;
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.RocketMq;
 using static LogCluster.Simulation.RocketMq.RocketMqClient;
@@ -25,6 +27,31 @@ public sealed class RouteTests : IDisposable
         _cluster.Start(1);
         Assert.Equal(["broker-a 6 1", "broker-a-1 2 2", "broker-a-2 2 3"], RouteAt(1));
     }
+
+    [Fact]
+    public void A_commit_that_an_isolated_node_has_delayed_does_not_rewind_a_later_one() =>
+        _cluster.Run(async () =>
+        {
+            using var first = await _cluster.OpenRocketMqAsync(1);
+            await first.SendAsync("t", "m");
+            await first.CommitAsync("g", "t", 0);
+            var shards = _cluster.Image.FindTopic("__consumer_offsets")!.Partitions;
+            var coordinator = shards[KeyPartitioner.PartitionOf("g", shards.Count)].Leader.Value;
+            var isolated = (coordinator % 3) + 1;
+            using var former = await _cluster.OpenRocketMqAsync(isolated, "former");
+            using var next = await _cluster.OpenRocketMqAsync(coordinator, "next");
+            await former.CommitAsync("g", "t", 1);
+
+            _cluster.World.Links.Block($"node{isolated}", $"node{coordinator}");
+            var delayed = former.CallAsync(RequestCode.CommitOffset, "consumerGroup=g topic=t queueId=0 commitOffset=10");
+            await _cluster.Delay(TimeSpan.FromSeconds(4));
+            var later = next.CommitAsync("g", "t", 500);
+            await _cluster.Delay(TimeSpan.FromSeconds(0.5));
+            _cluster.World.Links.OpenAll();
+
+            await Task.WhenAll(later, delayed.ExpectAsync(ResponseCode.Unavailable));
+            Assert.Equal(500, await next.CommittedAsync("g", "t"));
+        });
 
     [Fact]
     public void A_stopping_node_leaves_the_routes_and_serves_its_clients_until_they_have_refreshed_theirs()

@@ -109,7 +109,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
             var position = queue.At(offset);
             if (_resets.GetValueOrDefault(queue.Key) is { IsFollowed: true } reset)
                 position.ResetId = reset.Position.ResetId;
-            return _commits.Add(client, position, node.MonotonicMs);
+            return _commits.Add(client, position, View?.TimestampMs ?? 0, node.MonotonicMs);
         }
     }
 

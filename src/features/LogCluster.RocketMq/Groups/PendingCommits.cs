@@ -15,11 +15,12 @@ internal sealed class PendingCommits
     public int Count => _entries.Count;
 
     /// <summary>Queues a commit. Returns its result, which is REQUEST_TIMED_OUT until the coordinator has responded.</summary>
-    public MemberList.CommitResult Add(RemotingClient client, RocketMqGroup.Position position, long monotonicMs)
+    public MemberList.CommitResult Add(RemotingClient client, RocketMqGroup.Position position, long seenTimestampMs, long monotonicMs)
     {
         var key = (client, new TopicPartition(position.Topic, position.Partition));
         var result = _entries.GetValueOrDefault(key)?.Result ?? new() { ErrorCode = ErrorCode.RequestTimedOut };
-        _entries[key] = new(key, new() { ClientId = client.Id ?? "", Position = position }, monotonicMs, _sequence++, result);
+        var commit = new MemberReport.Commit { ClientId = client.Id ?? "", Position = position, SeenTimestampMs = seenTimestampMs };
+_entries[key] = new(key, commit, monotonicMs, _sequence++, result);
         return result;
     }
 

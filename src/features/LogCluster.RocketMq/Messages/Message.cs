@@ -5,6 +5,9 @@ namespace LogCluster.RocketMq.Messages;
 /// <summary>A RocketMQ message with an uncompressed body, independent of the wire protocol.</summary>
 internal sealed class Message
 {
+    /// <summary>The size of a whole frame, which no deliverable body reaches.</summary>
+    public const int BodyBytesMax = 16 << 20;
+
     /// <summary>The size limit of a producer's properties. The wire format allows 32,767 bytes, and brokers and clients add some.</summary>
     public const int PropertyBytesMax = 32_000;
 

@@ -50,7 +50,8 @@ internal static class MessageRecords
         var reader = new HeaderReader(
             new()
             {
-                Body = record.Value.Span.ToArray(),
+                // A body that fills a frame is never delivered, so the rest is not worth its memory.
+Body = record.Value.Span[..Math.Min(record.Value.Span.Length, Message.BodyBytesMax)].ToArray(),
                 Offset = record.Offset,
                 StoredMs = record.TimestampMs,
                 BornMs = record.SentTimestampMs,

@@ -50,11 +50,15 @@ internal sealed class TopicDirectory(RocketMqContext node)
             : found;
     }
 
-    /// <summary>Returns the queues of a topic. A retry topic has its queue before it exists.</summary>
-    public List<MessageQueue> QueuesOf(Request request, string topic, AclOperation operation) =>
-        Find(request, topic, operation) is { } found
-            ? [.. found.Partitions.Keys.Select(partition => new MessageQueue(topic, found.Id, partition))]
-            : [QueueOf(request, topic, 0, operation)];
+    /// <summary>Returns the queues of a topic, and reserves memory to query each. A retry topic has its queue before it exists.</summary>
+    public List<MessageQueue> QueuesOf(Request request, string topic, AclOperation operation)
+    {
+        const long QueryBytes = 2 << 10;
+        if (Find(request, topic, operation) is not { } found)
+            return [QueueOf(request, topic, 0, operation)];
+        request.Reserve(found.Partitions.Count * QueryBytes);
+        return [.. found.Partitions.Keys.Select(partition => new MessageQueue(topic, found.Id, partition))];
+    }
 
     /// <summary>Returns the queue in the fields <c>topic</c> and <c>queueId</c>.</summary>
     public MessageQueue QueueOf(Request request, AclOperation operation) =>

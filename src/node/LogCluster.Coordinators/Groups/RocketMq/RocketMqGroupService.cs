@@ -120,6 +120,7 @@ public sealed class RocketMqGroupService(GroupCoordinator groups)
         return new()
         {
             IsPaused = entry.Group!.IsHeldIn(decision.Image),
+            TimestampMs = decision.TimestampMs,
             CommitResults = errors.ConvertAll(error => new MemberList.CommitResult { ErrorCode = error }),
             ClientIds = [.. members.Connected.Select(member => member.Id)],
             Users = [.. members.Connected.Select(member => member.User)],

@@ -15,6 +15,9 @@ internal static class RocketMqOffsets
     /// <summary>The time in which a tool sends one reset to all nodes.</summary>
     private const int RepeatMsMax = 5_000;
 
+    /// <summary>The time that a commit usually needs from its node's previous report to the coordinator.</summary>
+    private const int TransitMsMax = 3_000;
+
     /// <summary>The time in which the nodes learn of a reset. A slower node delivers some messages twice, but skips none.</summary>
     private const int AnnouncementMs = 2_000;
 
@@ -50,6 +53,9 @@ internal static class RocketMqOffsets
             return ErrorCode.FencedMemberEpoch;
         if (old is null && !mayGrow)
             return ErrorCode.PolicyViolation;
+        // A commit that was delayed, for example on an isolated node, must not rewind a later one.
+        if (old?.Offset > position.Offset && commit.SeenTimestampMs > 0 && old.CommitTimestampMs - commit.SeenTimestampMs > TransitMsMax)
+            return ErrorCode.RequestTimedOut;
         var isDue = old is { ReplacedUnderHold: not null }
             ? decision.Rules.MayOverwriteReset(hasFollowed: position.ResetId == old.RecordOffset)
             : old?.Offset != position.Offset;
