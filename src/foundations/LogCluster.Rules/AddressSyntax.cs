@@ -26,10 +26,12 @@ public static class AddressSyntax
     public static bool HasWildcard(string name) =>
         name.AsSpan().ContainsAny('*', '#', '>') && Array.Exists(name.Split('.'), word => word is "*" or "#" or ">");
 
-    /// <summary>Returns the unsupported ActiveMQ feature that a queue or topic name selects, or null.</summary>
+    /// <summary>Returns the unsupported feature that a queue or topic name selects, or null.</summary>
     public static string? FindUnsupported(string name, bool isQueue) =>
         name.Contains(',', StringComparison.Ordinal) ? "composite destinations"
         : name.StartsWith("ActiveMQ.Advisory.", StringComparison.Ordinal) ? "advisory topics"
+        : name.StartsWith('/') && name.Split('/') is [_, "temp-queue" or "reply-queue", _, ..] ? "STOMP reply queues"
+        : name.Contains(';', StringComparison.Ordinal) && name.EndsWith('}') ? "Qpid address options"
         : name is "activemq.management" or "activemq.notifications" ? "Artemis management"
         : isQueue && HasWildcard(name) && VirtualTopicOf(name) is null ? "queue wildcards"
         : null;

@@ -150,6 +150,8 @@ public static class FindingText
             Finding.QueueNameShadowed f => $"AMQP 1.0 clients reach the queue {QueueText.WordsFor(f.Queue, f.Vhost)} only as "
                 + $"/queues/{Uri.EscapeDataString(f.Queue)}, because its name has an address syntax. "
                 + "Use that address, or move its messages with logctl queues move and delete it",
+            Finding.TopicShadowed f => $"the queue {QueueText.WordsFor(f.Queue, f.Vhost)} has messages but no consumer, and a topic "
+                + $"of that name has subscribers. To reach them, send to topic://{f.Queue}, or empty and delete the queue",
             Finding.SubscriberSlow f => $"the {QueueText.TitleOf(f.Subscription)} is too slow, and blocks its publishers. "
                 + $"Find it with: logctl queues consumers {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.SubscriptionUnbound f => $"the {QueueText.TitleOf(f.Subscription)} has no binding, and misses every message. "

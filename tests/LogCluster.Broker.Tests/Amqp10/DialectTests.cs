@@ -20,6 +20,7 @@ public sealed class DialectTests
     [InlineData("/topic/a.b", "a.#", 2)]
     [InlineData("prices", "topic://prices", 2)]
     [InlineData("prices", "prices::audit", 1)]
+    [InlineData("VirtualTopic.a.b", "Consumer.audit.VirtualTopic.a.>", 1)]
     [InlineData("prices", "topic://#", 0)]
     [InlineData("jobs", "jobs?consumer.selector=JMSType%3D'other'", 0)]
     public void A_message_reaches_one_consumer_of_a_queue_or_all_subscribers(string target, string source, int count) =>
@@ -60,7 +61,8 @@ public sealed class DialectTests
         Amqp10Nodes.Run(
             async (_, client, channel) =>
             {
-                foreach (var name in "a,b queue://a.> amqp://host/a a?consumer.retroactive=true ActiveMQ.Advisory.Queue".Split(' '))
+                const string Names = "a,b queue://a.> amqp://host/a a?consumer.retroactive=true ActiveMQ.Advisory.Queue /temp-queue/a a;{}";
+foreach (var name in Names.Split(' '))
                 {
                     await channel.FillAsync(await channel.DeclareAsync(name), "tea");
                     Assert.Equal("Detach amqp:not-implemented", await client.ReceiverAsync(name).ErrorAsync());
@@ -68,8 +70,11 @@ public sealed class DialectTests
                 }
 
                 var sender = await client.SenderAsync("jobs");
-                foreach (var key in new[] { "AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_DELAY", "_AMQ_LVQ_NAME" })
+                foreach (var key in new[] { "AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_DELAY", "_AMQ_LVQ_NAME", "x-opt-scheduled-enqueue-time" })
                     Assert.Equal(Descriptor.Rejected, await sender.SendAsync("tea", Section(key, "text")));
+                Assert.Equal(Descriptor.Accepted, await sender.SendAsync("tea", Section("AMQ_SCHEDULED_REPEAT", "0")));
+                await client.ReceiverAsync("prices::audit");
+                Assert.Equal("Detach amqp:precondition-failed", await client.ReceiverAsync("orders::audit").ErrorAsync());
                 Assert.Equal("Detach amqp:precondition-failed", await client.ReceiverAsync("jobs?consumer.exclusive=true").ErrorAsync());
                 Assert.Equal("Detach amqp:invalid-field", await client.AttachAsync(JmsSource("jobs", "AMQSize>1")).ErrorAsync());
                 await client.AttachAsync(JmsSource("jobs", "name = 'AMQSize'"));
@@ -140,6 +145,34 @@ public sealed class DialectTests
             Assert.Null(await transaction.DischargeAsync());
         }
     }
+
+    [Fact]
+    public void Timestamps_are_distinct_ids_and_ids_do_not_reorder_a_group() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var (sender, group) = (await client.SenderAsync("jobs"), Composite(Descriptor.Properties, [.. new object?[10], "group"]));
+                for (byte number = 0; number < 10; number++)
+                {
+                    var timestamp = TypedValue.Read(new byte[] { (byte)FormatCode.Timestamp, 0, 0, 0, 0, 0, 0, 0, number });
+                    await sender.SendAsync($"{number}", group, Section(number % 2 == 0 ? "_AMQ_DUPL_ID" : "other", timestamp));
+                }
+
+                await broker.Delay(TimeSpan.FromSeconds(10));
+                Assert.Equal("0123456789", string.Concat(await channel.DrainAsync("jobs")));
+            }
+        );
+
+    [Fact]
+    public void Selectors_see_message_ids_and_annotations_as_in_Artemis() =>
+        Amqp10Nodes.Run(
+            async (_, client, _) =>
+            {
+                var receiver = await client.AttachAsync(JmsSource("jobs", "AMQUserID = 'ID:m1' AND \"m.xyz\" = 1"));
+                await (await client.SenderAsync("jobs")).SendAsync("tea", Section("xyz", 1), Composite(Descriptor.Properties, "m1"));
+                Assert.Equal(["tea"], await receiver.TakeAsync());
+            }
+        );
 
     private static TypedValue Section(string key, object value) =>
         Described(key[0] == 'x' ? Descriptor.MessageAnnotations : Descriptor.ApplicationProperties, new Table { [key] = value });

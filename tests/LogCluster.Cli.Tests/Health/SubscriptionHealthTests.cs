@@ -37,7 +37,22 @@ public sealed class SubscriptionHealthTests
     [InlineData("java:/jms/jobs", true, false)]
     public void A_queue_whose_name_means_another_address_is_reported(string name, bool isAutoCreated, bool isReported)
     {
-        var queue = new AmqpQueueRow("/", name, "jobs", "jobs")
+        var queue = QueueOf(name, isAutoCreated);
+
+        Assert.Equal(isReported, SubscriptionChecks.Find([queue], []).SingleOrDefault() is Finding.QueueNameShadowed);
+    }
+
+    [Fact]
+    public void A_queue_that_collects_the_messages_of_a_subscribed_topic_is_reported()
+    {
+        var stray = QueueOf("prices", isAutoCreated: true) with { Figures = new(Ready: 1, 0, 0) };
+        var subscriber = QueueOf("audit", isAutoCreated: false) with { Subscription = new("prices", "", "", "", false, false) };
+
+        Assert.Empty(SubscriptionChecks.Find([stray], []));
+        Assert.IsType<Finding.TopicShadowed>(Assert.Single(SubscriptionChecks.Find([stray, subscriber], [])));
+    }
+
+    private static AmqpQueueRow QueueOf(string name, bool isAutoCreated) => new("/", name, "jobs", "jobs")
         {
             Figures = new(0, 0, 0),
             Arguments = isAutoCreated ? ["x-auto-created=true"] : [],
@@ -46,7 +61,4 @@ public sealed class SubscriptionHealthTests
             Limit = default,
             Consumers = [],
         };
-
-        Assert.Equal(isReported, SubscriptionChecks.Find([queue], []).SingleOrDefault() is Finding.QueueNameShadowed);
-    }
 }

@@ -67,11 +67,16 @@ internal readonly struct SubscriptionOperations(ClientSession session)
     /// <summary>Binds an ordinary queue to a topic. A consumer that may not do so can still use an existing binding.</summary>
     public async Task BindConsumerQueueAsync(string name, string topic)
     {
+        // The consumers of two topics would take each other's messages.
+        var queue = session.Readable(name);
+        var isBound = IsBound(queue, (Subscription.Exchange, topic));
+        if (!isBound && session.Topology.BindingsTo(queue).Exists(binding => binding.Source.Name == Subscription.Exchange))
+            throw AmqpException.Precondition($"{queue} is bound to another topic; choose another queue name, or bind it explicitly");
         try
         {
             await BindAsync(name, (Subscription.Exchange, topic));
         }
-        catch (AmqpException e) when (e.Code == ReplyCode.AccessRefused && IsBound(session.Readable(name), (Subscription.Exchange, topic)))
+        catch (AmqpException e) when (e.Code == ReplyCode.AccessRefused && isBound)
         {
             await session.ConfirmKnownAsync();
         }

@@ -10,12 +10,15 @@ internal readonly record struct DeliveryInstructions(long DueMs, string? Duplica
 {
     public const string TimeAnnotation = "x-opt-delivery-time";
 
+    /// <summary>Whether the message must not overtake earlier ones that have passed through the delay queue for their ids.</summary>
+    public bool FollowsIds { get; init; }
+
     /// <summary>Reads the instructions of a message. Throws <see cref="AmqpException"/> for an invalid or unsupported one.</summary>
     public static DeliveryInstructions Of(MessageSections message, long wallClockMs) =>
         default(DeliveryInstructions).With(message.Annotations, wallClockMs).With(message.ApplicationProperties, wallClockMs);
 
     private static bool MayBeInstruction(ReadOnlySpan<byte> key) =>
-        key.StartsWith("x-opt-delivery-"u8) || key.TrimStart((byte)'_').StartsWith("AMQ_"u8);
+        key.StartsWith("x-opt-delivery-"u8) || key.StartsWith("x-opt-scheduled-"u8) || key.TrimStart((byte)'_').StartsWith("AMQ_"u8);
 
     private static long MillisecondsOf(string key, TypedValue value) =>
         value.Number
@@ -46,12 +49,15 @@ internal readonly record struct DeliveryInstructions(long DueMs, string? Duplica
             "x-opt-delivery-delay" or "AMQ_SCHEDULED_DELAY" when MillisecondsOf(key, value) is > 0 and var delayMs => NotBefore(
                 wallClockMs + Math.Min(delayMs, long.MaxValue - wallClockMs)
             ),
-            "_AMQ_DUPL_ID" => this with { DuplicateId = value.ToField().Identity },
+            // A field would round a timestamp to seconds.
+"_AMQ_DUPL_ID" when value.Code == FormatCode.Timestamp => this with { DuplicateId = $"@{value.Number}" },
+"_AMQ_DUPL_ID" => this with { DuplicateId = value.ToField().Identity },
             "x-opt-delivery-cron"
+ or "x-opt-scheduled-enqueue-time"
             or "x-opt-delivery-repeat"
             or "AMQ_SCHEDULED_CRON"
             or "AMQ_SCHEDULED_REPEAT"
-            or "_AMQ_LVQ_NAME" when value.Number != 0 => throw new AmqpException(
+            or "_AMQ_LVQ_NAME" when value is { Number: not 0, Text: not ("" or "0") } => throw new AmqpException(
                 ReplyCode.NotImplemented,
                 $"this broker does not support {key}"
             ),

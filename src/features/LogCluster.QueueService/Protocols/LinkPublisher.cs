@@ -25,6 +25,9 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     /// <summary>The delivery time of the last message that was sent through the delay queue.</summary>
     private long _lastDueMs;
 
+    /// <summary>The address of the last message that had both a group and a duplicate id.</summary>
+    private LinkAddress? _groupedWithIds;
+
     /// <summary>A decaying maximum of the message sizes.</summary>
     private int _expectedBytes;
 
@@ -62,7 +65,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
             await Session.Waits.UntilClientMayAsync(() => HasRoom);
         if (_target?.Kind != address.Kind)
             await CreateIfMissingAsync(address);
-        _instructions = InstructionsOf(properties);
+        _instructions = InstructionsOf(address, properties.ToSections());
         if (_instructions != default && Session.FindDelayQueue() is null && Exists(address))
             await DirectSession.CreateDelayQueueAsync(Session.QueueFrontend, Session.VirtualHost);
         try
@@ -149,10 +152,12 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     }
 
     /// <summary>Reads a message's instructions. A past delivery time is dropped, unless earlier messages have waited for it.</summary>
-    private DeliveryInstructions InstructionsOf(MessageProperties properties)
+    private DeliveryInstructions InstructionsOf(LinkAddress address, MessageSections message)
     {
         var wallClockMs = Session.Node.Runtime.WallClockMs;
-        var requested = DeliveryInstructions.Of(properties.ToSections(), wallClockMs);
+        var requested = DeliveryInstructions.Of(message, wallClockMs);
+        if ((requested.DuplicateId is not null || _groupedWithIds == address) && !message[PropertyField.GroupId].IsNull)
+            (_groupedWithIds, requested) = (address, requested with { FollowsIds = true });
         if (requested.DueMs <= wallClockMs && requested.DueMs != _lastDueMs)
             return requested with { DueMs = 0 };
         _lastDueMs = Math.Min(requested.DueMs, wallClockMs + QueueArguments.DurationMsMax);

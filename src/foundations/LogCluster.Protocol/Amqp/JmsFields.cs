@@ -36,7 +36,8 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
             "JMSDeliveryMode" => message.IsDurable ? "PERSISTENT" : "NON_PERSISTENT",
             "AMQDurable" => message.IsDurable ? "DURABLE" : "NON_DURABLE",
             "JMSPriority" or "AMQPriority" => Math.Min(9L, message.Priority ?? DefaultPriority),
-            "JMSMessageID" or "AMQUserID" => IdOf(message[PropertyField.MessageId]) switch
+            "AMQUserID" when message[PropertyField.MessageId].Text is { } id and not ['I', 'D', ':', ..] => $"ID:{id}",
+"JMSMessageID" or "AMQUserID" => IdOf(message[PropertyField.MessageId]) switch
             {
                 { } id when !id.StartsWith("ID:", StringComparison.Ordinal) => $"ID:AMQP_NO_PREFIX:{id}",
                 var id => id,
@@ -48,7 +49,7 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
             "JMSXGroupID" or "AMQGroupID" => message[PropertyField.GroupId].Text,
             "JMSXGroupSeq" => message[PropertyField.GroupSequence].Number,
             "JMSXUserID" => message.UserId,
-            ['m', '.', 'x', '-', ..] => ValueOf(FindAnnotation(message, identifier[2..])),
+            ['m', '.', ..] when FindAnnotation(message, identifier[2..]) is { IsNull: false } annotation => ValueOf(annotation),
             _ => ValueOf(Find(message, identifier)),
         };
     }

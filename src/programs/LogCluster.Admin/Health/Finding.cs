@@ -35,6 +35,7 @@ public abstract record Finding
                 or RestoreIncomplete
                 or RestoreUnreleased
                 or QueueNameShadowed
+                or TopicShadowed
                 or SubscriberSlow
                 or SubscriptionUnbound
                 or SubscriptionAbandoned;
@@ -219,6 +220,9 @@ public abstract record Finding
 
     /// <summary>AMQP 1.0 links interpret the name of a queue as another address, and reach the queue only through /queues/.</summary>
     public sealed record QueueNameShadowed(string Queue, string Vhost) : Finding;
+
+    /// <summary>An auto-created queue without consumers has the name of a subscribed topic, and collects its messages.</summary>
+    public sealed record TopicShadowed(string Queue, string Vhost) : Finding;
 
     /// <summary>The temporary queue of a subscriber is full, and blocks the publishers of its topic.</summary>
     public sealed record SubscriberSlow(SubscriptionRow Subscription, string Queue, string Vhost) : Finding;

@@ -18,10 +18,13 @@ internal static class SubscriptionChecks
         var largeLogs = disks
             .SelectMany(disk => disk.Logs.Where(log => log.Bytes > AbandonedBytesMax || log.Bytes > disk.TotalBytes / DiskParts))
             .ToLookup(log => log.Partition.Topic, log => log.Bytes, StringComparer.Ordinal);
+        var topics = queues.Select(queue => (queue.Vhost, queue.Subscription?.Topic)).ToHashSet();
         foreach (var queue in queues)
         {
             if (IsShadowed(queue))
                 yield return new Finding.QueueNameShadowed(queue.Name, queue.Vhost);
+            if (queue.Figures is { Consumers: 0, Ready: > 0 } && IsAutoCreated(queue) && topics.Contains((queue.Vhost, queue.Name)))
+                yield return new Finding.TopicShadowed(queue.Name, queue.Vhost);
             if (queue is { IsUnbound: true, Subscription: { } unbound })
                 yield return new Finding.SubscriptionUnbound(unbound, queue.Name, queue.Vhost);
             if (queue is { IsFull: true, Subscription: { } slow })
@@ -38,7 +41,9 @@ internal static class SubscriptionChecks
     private static bool IsShadowed(AmqpQueueRow queue) =>
         AddressSyntax.IsStructured(queue.Name)
         || (
-            queue.Arguments.Contains("x-auto-created=true", StringComparer.Ordinal)
+            IsAutoCreated(queue)
             && AddressSyntax.FindUnsupported(queue.Name, isQueue: true) is not null
         );
+
+    private static bool IsAutoCreated(AmqpQueueRow queue) => queue.Arguments.Contains("x-auto-created=true", StringComparer.Ordinal);
 }
