@@ -20,7 +20,7 @@ public sealed class DeliveryTests : IDisposable
     public void Properties_that_an_exchange_would_interpret_survive_a_delay_a_restart_and_a_retry()
     {
         var properties = $"x-action=cancel x-delay-ms=soon x-partition=0 rocketmq-fields=1 {new string('n', 300)}=long";
-        _broker.RunRocketMq(client => client.SendAsync("t", "m", $"DELAY=3 {properties}", queue: 1));
+        _broker.RunRocketMq(client => client.SendAsync("t", "m", $"{properties} DELAY=3", queue: 1));
         _broker.Kill();
         _broker.Start();
         _broker.RunRocketMq(async client =>
@@ -47,6 +47,40 @@ public sealed class DeliveryTests : IDisposable
             await client
                 .CallAsync(RequestCode.SendBack, "group=g originTopic=t offset=0 originMsgId=old")
                 .ExpectAsync(ResponseCode.NotFound);
+        });
+
+    [Fact]
+    public void A_retry_has_the_original_message_although_the_listener_has_forwarded_it() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "original", "UNIQ_KEY=id");
+            await client.SendAsync("other", "changed", "UNIQ_KEY=id");
+            await client.HeartbeatAsync("g", "t").ExpectAsync();
+            await client.CallAsync(RequestCode.SendBack, "group=g originTopic=other offset=0 originMsgId=id").ExpectAsync();
+            Assert.Equal(["original"], BodiesOf(await client.PullAsync("g", "%RETRY%g", 0, $"subscription=none {Waits}")));
+            await client.PullAsync("observers", "%RETRY%g", 0, "subscription=none").ExpectAsync(ResponseCode.PullAgain);
+        });
+
+    [Fact]
+    public void A_delivered_message_has_its_delay_level_but_no_relative_timer() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "m", "DELAY=1 TIMER_DELAY_SEC=5");
+            var message = Assert.Single(MessagesOf(await client.PullAsync("g", "t", 0, Waits)));
+            Assert.Equal(("1", null), (message["DELAY"], message["TIMER_DELAY_SEC"]));
+        });
+
+    [Fact]
+    public void The_reply_timeout_of_the_Go_client_is_in_seconds() =>
+        _broker.RunRocketMq(async client =>
+        {
+            const string Properties = @"REPLY_TO_CLIENT\u0001go\u0002CORRELATION_ID\u00011\u0002TTL\u00018";
+const string Fields = $$"""{"a":"p","b":"t","d":"1","e":"0","f":"0","g":"1","i":"{{Properties}}"}""";
+            foreach (var code in new[] { RequestCode.SendV2, RequestCode.SendReplyV2 })
+            {
+                await client.CallRawAsync($$"""{"code":{{(int)code}},"language":"GO","extFields":{{Fields}}}""", "m").ExpectAsync();
+                await _broker.Delay(TimeSpan.FromSeconds(7));
+            }
         });
 
     [Fact]

@@ -94,10 +94,10 @@ internal sealed class PullHandler(
             Body = pulled?.Messages ?? default,
         };
 
-    /// <summary>Returns the subscription in the pull, or else in the connection's last heartbeat. Retries are not filtered.</summary>
+    /// <summary>Returns the subscription in the pull, or else in the connection's last heartbeat. Own retries are not filtered.</summary>
     private static RocketMqGroup.Subscription FilterOf(Request request, LocalGroup group, MessageQueue queue, int flags) =>
         (flags & HasFilterClassFlag) != 0 ? throw RemotingException.Unsupported("filter classes")
-        : RocketMqTopics.IsRetry(queue.Topic) ? new()
+        : RocketMqTopics.IsRetry(queue.Topic) && RocketMqTopics.GroupOf(queue.Topic) == group.Id ? new()
         : (flags & HasSubscriptionFlag) != 0
             ? Heartbeat.SubscriptionOf(
                 queue.Topic,

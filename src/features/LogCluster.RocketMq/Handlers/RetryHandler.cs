@@ -32,11 +32,7 @@ internal sealed class RetryHandler(
     {
         var (command, group) = (request.Command, request.Group(GroupAccess.CheckGroupCommit, field: "group"));
         var position = PhysicalOffset.From(command.Long("offset"));
-        var queue = topics.QueueOf(request, SourceOf(request, group, position), position.Partition, AclOperation.Read);
-        var message = MessageCodec.ReadStored(await reader.ReadOneAsync(request, queue, position.Offset));
-        // The topic may have been recreated or truncated. After an error, the client sends its own copy.
-        if (command.Optional("originMsgId") is { } id && id != message[PropertyNames.UniqueKey] && !IsOffsetId(id, position))
-            throw new RemotingException(ResponseCode.NotFound, $"Offset {position.Offset} of {queue} contains another message.");
+        var (queue, message) = await FindFailedAsync(request, group, position);
         if (queue.Topic != group + RocketMqTopics.RetrySuffix)
             message.Properties[PropertyNames.RetryTopic] = Names.WireTopic(queue.Topic);
         message.Properties.TryAdd(PropertyNames.OriginId, PhysicalOffset.MessageIdOf(request.Client.StoreHost, position.Value));
@@ -62,19 +58,44 @@ internal sealed class RetryHandler(
     private static bool IsOffsetId(string id, PhysicalOffset position) =>
         id.EndsWith($"{position.Value:X16}", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>Returns the topic that contains a failed message. The C++ client names none, so its only subscription decides.</summary>
-    private string SourceOf(Request request, string group, PhysicalOffset position)
+    /// <summary>Reads a failed message. Its topic may have been recreated; after an error, the client sends its own copy.</summary>
+    private async Task<(MessageQueue, Message)> FindFailedAsync(Request request, string group, PhysicalOffset position)
     {
-        var named = request.Command.Optional("originTopic") is { } name ? Names.KafkaTopic(name) : null;
+        var id = request.Command.Optional("originMsgId") is { } given && !IsOffsetId(given, position) ? given : null;
+        RemotingException? firstError = null;
+        foreach (var topic in SourcesOf(request, group, position, hasId: id is not null))
+        {
+            try
+            {
+                var queue = topics.QueueOf(request, topic, position.Partition, AclOperation.Read);
+                var message = MessageCodec.ReadStored(await reader.ReadOneAsync(request, queue, position.Offset));
+                if (id is null || id == message[PropertyNames.UniqueKey])
+                    return (queue, message);
+                firstError ??= new(ResponseCode.NotFound, $"Offset {position.Offset} of {queue} contains another message.");
+            }
+            catch (RemotingException e) when (e.Code != ResponseCode.Unavailable)
+            {
+                firstError ??= e;
+            }
+        }
+
+        throw firstError ?? RemotingException.Unsupported("a send-back without originTopic from a consumer of several topics");
+    }
+
+    /// <summary>
+    /// Returns the topics that may contain a failed message, the most likely first. The C++ client names none, and a listener that forwards
+    /// a message changes its topic. Only a message id can decide between several topics.
+    /// </summary>
+    private IEnumerable<string> SourcesOf(Request request, string group, PhysicalOffset position, bool hasId)
+    {
+        string[] named = request.Command.Optional("originTopic") is { } name ? [Names.KafkaTopic(name)] : [];
         if (position.IsRetry)
-            return named is not null && RocketMqTopics.IsRetry(named) ? named : group + RocketMqTopics.RetrySuffix;
-        var subscribed = groups.Find(group)?.MemberOf(request.Client)?.Subscriptions.FindAll(one => !RocketMqTopics.IsRetry(one.Topic));
-        return named
-            ?? (
-                subscribed is [var only]
-                    ? only.Topic
-                    : throw RemotingException.Unsupported("a send-back without originTopic from a consumer of several topics")
-            );
+            return named.Where(RocketMqTopics.IsRetry).DefaultIfEmpty(group + RocketMqTopics.RetrySuffix);
+        var subscriptions = groups.Find(group)?.MemberOf(request.Client)?.Subscriptions ?? [];
+        var subscribed = subscriptions.Select(one => one.Topic).Where(topic => !RocketMqTopics.IsRetry(topic)).ToList();
+        return hasId ? subscribed.OrderBy(topic => !named.Contains(topic)).Union(named, StringComparer.Ordinal)
+            : named is [] && subscribed is [_] ? subscribed
+            : named;
     }
 
     /// <summary>Stores a retry or a dead letter, and returns its offset.</summary>

@@ -140,31 +140,29 @@ internal sealed class SendHandler(
         }
     }
 
-    /// <summary>Removes the delay level, so that forwarding the delivered message does not delay it again.</summary>
-    private static int TakeLevel(Message message)
-    {
-        var level = NumberOf(message, PropertyNames.DelayLevel) ?? 0;
-        message.Properties.Remove(PropertyNames.DelayLevel);
-        return (int)Math.Clamp(level, 0, MessageStore.DelayLevelMax);
-    }
+    private static int LevelOf(Message message) => (int)Math.Clamp(NumberOf(message, PropertyNames.DelayLevel) ?? 0, 0, MessageStore.DelayLevelMax);
 
     private static bool TakeHalfMark(Message message) =>
         message.Properties.Remove(PropertyNames.IsHalfMessage, out var value) && value.Equals("true", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>Returns the exchange header for a message's delay or timer; none if the message is due now.</summary>
+    /// <summary>
+    /// Returns the exchange header for a message's delay or timer; none if the message is due now. As in RocketMQ, consumers see the delay
+    /// level, but a forwarded message does not repeat its timer.
+    /// </summary>
     private static List<(string, string)> TakeTiming(Message message)
     {
-        if (TakeLevel(message) is > 0 and var level)
-            return [(QueueHeaders.DelayLevel, $"{level}")];
+        List<(string, string)> timing = LevelOf(message) is > 0 and var level ? [(QueueHeaders.DelayLevel, $"{level}")] : [];
         foreach (var (property, header, unitMs) in Timers)
         {
-            if (NumberOf(message, property) is > 0 and var time)
-                return time <= TimeMsMax / unitMs
+            if (timing is [] && NumberOf(message, property) is > 0 and var time)
+                timing = time <= TimeMsMax / unitMs
                     ? [(header, $"{time * unitMs}")]
                     : throw new RemotingException(ResponseCode.MessageIllegal, $"The property {property} is out of range.");
+            if (header == QueueHeaders.DelayMs)
+                message.Properties.Remove(property);
         }
 
-        return [];
+        return timing;
     }
 
     private async Task<Command> ResendAsync(Request request, SendHeader header, string retryTopic)
@@ -176,7 +174,7 @@ internal sealed class SendHandler(
         return RespondPending(
             request,
             partition: 0,
-            await retries.ResendAsync(request, group, message, TakeLevel(message), header.RetriesMax)
+            await retries.ResendAsync(request, group, message, LevelOf(message), header.RetriesMax)
         );
     }
 }
