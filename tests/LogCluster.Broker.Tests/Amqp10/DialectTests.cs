@@ -62,7 +62,7 @@ public sealed class DialectTests
             async (_, client, channel) =>
             {
                 const string Names = "a,b queue://a.> amqp://host/a a?consumer.retroactive=true ActiveMQ.Advisory.Queue /temp-queue/a a;{}";
-foreach (var name in Names.Split(' '))
+                foreach (var name in Names.Split(' '))
                 {
                     await channel.FillAsync(await channel.DeclareAsync(name), "tea");
                     Assert.Equal("Detach amqp:not-implemented", await client.ReceiverAsync(name).ErrorAsync());

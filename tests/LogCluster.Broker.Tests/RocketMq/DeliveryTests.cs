@@ -75,7 +75,7 @@ public sealed class DeliveryTests : IDisposable
         _broker.RunRocketMq(async client =>
         {
             const string Properties = @"REPLY_TO_CLIENT\u0001go\u0002CORRELATION_ID\u00011\u0002TTL\u00018";
-const string Fields = $$"""{"a":"p","b":"t","d":"1","e":"0","f":"0","g":"1","i":"{{Properties}}"}""";
+            const string Fields = $$"""{"a":"p","b":"t","d":"1","e":"0","f":"0","g":"1","i":"{{Properties}}"}""";
             foreach (var code in new[] { RequestCode.SendV2, RequestCode.SendReplyV2 })
             {
                 await client.CallRawAsync($$"""{"code":{{(int)code}},"language":"GO","extFields":{{Fields}}}""", "m").ExpectAsync();

@@ -52,7 +52,8 @@ public sealed class SubscriptionHealthTests
         Assert.IsType<Finding.TopicShadowed>(Assert.Single(SubscriptionChecks.Find([stray, subscriber], [])));
     }
 
-    private static AmqpQueueRow QueueOf(string name, bool isAutoCreated) => new("/", name, "jobs", "jobs")
+    private static AmqpQueueRow QueueOf(string name, bool isAutoCreated) =>
+        new("/", name, "jobs", "jobs")
         {
             Figures = new(0, 0, 0),
             Arguments = isAutoCreated ? ["x-auto-created=true"] : [],

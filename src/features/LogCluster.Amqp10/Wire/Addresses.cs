@@ -88,7 +88,10 @@ internal static class Addresses
             [var topic, var queue] => BoundQueue(queue, topic),
             _ when kind != AddressKind.Topic && AddressSyntax.VirtualTopicOf(name) is { } topic => BoundQueue(name, topic),
             _ when kind != AddressKind.AutoCreatedQueue && AddressSyntax.HasWildcard(name) => new(AddressKind.Topic, PatternOf(name)),
-            _ when kind == AddressKind.Unspecified && name.StartsWith("VirtualTopic.", StringComparison.Ordinal) => new(AddressKind.Topic, name),
+            _ when kind == AddressKind.Unspecified && name.StartsWith("VirtualTopic.", StringComparison.Ordinal) => new(
+                AddressKind.Topic,
+                name
+            ),
             _ => new(kind, name),
         };
         return AddressSyntax.FindUnsupported(Checked(address.Name), isQueue: address.Kind != AddressKind.Topic) is { } feature

@@ -50,10 +50,10 @@ internal readonly record struct DeliveryInstructions(long DueMs, string? Duplica
                 wallClockMs + Math.Min(delayMs, long.MaxValue - wallClockMs)
             ),
             // A field would round a timestamp to seconds.
-"_AMQ_DUPL_ID" when value.Code == FormatCode.Timestamp => this with { DuplicateId = $"@{value.Number}" },
-"_AMQ_DUPL_ID" => this with { DuplicateId = value.ToField().Identity },
+            "_AMQ_DUPL_ID" when value.Code == FormatCode.Timestamp => this with { DuplicateId = $"@{value.Number}" },
+            "_AMQ_DUPL_ID" => this with { DuplicateId = value.ToField().Identity },
             "x-opt-delivery-cron"
- or "x-opt-scheduled-enqueue-time"
+            or "x-opt-scheduled-enqueue-time"
             or "x-opt-delivery-repeat"
             or "AMQ_SCHEDULED_CRON"
             or "AMQ_SCHEDULED_REPEAT"

@@ -19,8 +19,13 @@ internal sealed class PendingCommits
     {
         var key = (client, new TopicPartition(position.Topic, position.Partition));
         var result = _entries.GetValueOrDefault(key)?.Result ?? new() { ErrorCode = ErrorCode.RequestTimedOut };
-        var commit = new MemberReport.Commit { ClientId = client.Id ?? "", Position = position, SeenTimestampMs = seenTimestampMs };
-_entries[key] = new(key, commit, monotonicMs, _sequence++, result);
+        var commit = new MemberReport.Commit
+        {
+            ClientId = client.Id ?? "",
+            Position = position,
+            SeenTimestampMs = seenTimestampMs,
+        };
+        _entries[key] = new(key, commit, monotonicMs, _sequence++, result);
         return result;
     }
 

@@ -106,7 +106,11 @@ internal sealed class RetryHandler(
         // A dead letter requires the retry topic too, because a redrive sends it there.
         var retries = await provisioner.OfGroupAsync(request, group + RocketMqTopics.RetrySuffix, source);
         if (level > 0)
+        {
+            message.Properties[PropertyNames.DelayLevel] = $"{level}";
             return (await store.DeferAsync(request, retries, partition: 0, message, [(QueueHeaders.DelayLevel, $"{level}")])).Offset;
+        }
+
         if (level == 0)
             return await store.AppendAsync(request, retries, partition: 0, [MessageRecords.ToRecord(message)]);
         var deadLetters = await provisioner.OfGroupAsync(request, group + RocketMqTopics.DeadLetterSuffix, source);

@@ -140,7 +140,8 @@ internal sealed class SendHandler(
         }
     }
 
-    private static int LevelOf(Message message) => (int)Math.Clamp(NumberOf(message, PropertyNames.DelayLevel) ?? 0, 0, MessageStore.DelayLevelMax);
+    private static int LevelOf(Message message) =>
+        (int)Math.Clamp(NumberOf(message, PropertyNames.DelayLevel) ?? 0, 0, MessageStore.DelayLevelMax);
 
     private static bool TakeHalfMark(Message message) =>
         message.Properties.Remove(PropertyNames.IsHalfMessage, out var value) && value.Equals("true", StringComparison.OrdinalIgnoreCase);
@@ -155,9 +156,10 @@ internal sealed class SendHandler(
         foreach (var (property, header, unitMs) in Timers)
         {
             if (timing is [] && NumberOf(message, property) is > 0 and var time)
-                timing = time <= TimeMsMax / unitMs
-                    ? [(header, $"{time * unitMs}")]
-                    : throw new RemotingException(ResponseCode.MessageIllegal, $"The property {property} is out of range.");
+                timing =
+                    time <= TimeMsMax / unitMs
+                        ? [(header, $"{time * unitMs}")]
+                        : throw new RemotingException(ResponseCode.MessageIllegal, $"The property {property} is out of range.");
             if (header == QueueHeaders.DelayMs)
                 message.Properties.Remove(property);
         }

@@ -51,7 +51,7 @@ internal static class MessageRecords
             new()
             {
                 // A body that fills a frame is never delivered, so the rest is not worth its memory.
-Body = record.Value.Span[..Math.Min(record.Value.Span.Length, Message.BodyBytesMax)].ToArray(),
+                Body = record.Value.Span[..Math.Min(record.Value.Span.Length, Message.BodyBytesMax)].ToArray(),
                 Offset = record.Offset,
                 StoredMs = record.TimestampMs,
                 BornMs = record.SentTimestampMs,

@@ -37,7 +37,7 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
             "AMQDurable" => message.IsDurable ? "DURABLE" : "NON_DURABLE",
             "JMSPriority" or "AMQPriority" => Math.Min(9L, message.Priority ?? DefaultPriority),
             "AMQUserID" when message[PropertyField.MessageId].Text is { } id and not ['I', 'D', ':', ..] => $"ID:{id}",
-"JMSMessageID" or "AMQUserID" => IdOf(message[PropertyField.MessageId]) switch
+            "JMSMessageID" or "AMQUserID" => IdOf(message[PropertyField.MessageId]) switch
             {
                 { } id when !id.StartsWith("ID:", StringComparison.Ordinal) => $"ID:AMQP_NO_PREFIX:{id}",
                 var id => id,

@@ -40,10 +40,7 @@ internal static class SubscriptionChecks
     /// <summary>Commas and wildcards count only in auto-created queues, because AMQP 0-9-1 frameworks often declare such names.</summary>
     private static bool IsShadowed(AmqpQueueRow queue) =>
         AddressSyntax.IsStructured(queue.Name)
-        || (
-            IsAutoCreated(queue)
-            && AddressSyntax.FindUnsupported(queue.Name, isQueue: true) is not null
-        );
+        || (IsAutoCreated(queue) && AddressSyntax.FindUnsupported(queue.Name, isQueue: true) is not null);
 
     private static bool IsAutoCreated(AmqpQueueRow queue) => queue.Arguments.Contains("x-auto-created=true", StringComparer.Ordinal);
 }
