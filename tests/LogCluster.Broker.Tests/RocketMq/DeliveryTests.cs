@@ -62,6 +62,16 @@ public sealed class DeliveryTests : IDisposable
         });
 
     [Fact]
+    public void A_delay_or_a_transaction_in_the_wrong_place_is_rejected() =>
+        _broker.RunRocketMq(async client =>
+        {
+            var (flagged, batch) = (SendOf("t", "m"), SendOf("t", $"\0\0\0\u0017{new string('\0', 15)}\u0001m\0\0", "DELAY=1"));
+            (flagged["f"], batch["m"]) = ("4", "true");
+            await client.CallAsync(flagged).ExpectAsync(ResponseCode.InvalidParameter, "TRAN_MSG");
+            await client.CallAsync(batch).ExpectAsync(ResponseCode.NotSupported, "in a batch");
+        });
+
+    [Fact]
     public void A_delivered_message_has_its_delay_level_but_no_relative_timer() =>
         _broker.RunRocketMq(async client =>
         {
@@ -127,12 +137,12 @@ public sealed class DeliveryTests : IDisposable
         });
 
     [Fact]
-    public void A_delayed_message_is_rejected_if_its_topic_would_reject_it_or_its_exchange_name_is_taken() =>
+    public void A_delayed_message_is_rejected_if_its_topic_would_reject_it_and_no_client_can_take_the_exchange_name() =>
         _broker.RunRocketMq(async client =>
         {
             using var kafka = await _broker.ConnectAsync();
             var request = new CreateTopicsRequest();
-            foreach (var name in new[] { "t", "t.rmq.delayed" })
+            foreach (var name in new[] { "t", "t.rmq.delayed", "t_rmq_delayed" })
                 request.Topics.Add(
                     new()
                     {
@@ -142,9 +152,9 @@ public sealed class DeliveryTests : IDisposable
                         Configs = [new() { Name = "cleanup.policy", Value = "compact" }],
                     }
                 );
-            await kafka.CallAsync(request, 7);
+            Assert.Equal(2, (await kafka.CallAsync(request, 7)).Topics.Count(topic => topic.ErrorCode == ErrorCode.InvalidTopicException));
             await client.CallAsync(SendOf("t", "m", "DELAY=1")).ExpectAsync(ResponseCode.MessageIllegal, "key");
-            await client.CallAsync(SendOf("t", "m", "DELAY=1 KEYS=k")).ExpectAsync(ResponseCode.SystemError, "t.rmq.delayed");
+            await client.CallAsync(SendOf("t", "m", "DELAY=1 KEYS=k")).ExpectAsync();
             var sends = await Task.WhenAll(
                 Enumerable.Range(0, 6).Select(index => client.CallAsync(SendOf("t", "m", index == 3 ? "" : "KEYS=k")))
             );

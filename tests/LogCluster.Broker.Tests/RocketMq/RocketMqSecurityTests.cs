@@ -65,6 +65,44 @@ public sealed class RocketMqSecurityTests : IDisposable
             "shop"
         );
 
+    [Theory]
+    [InlineData("theirs.", PatternType.Prefixed, false, false)]
+    [InlineData("the", PatternType.Prefixed, false, true)]
+    [InlineData("theirs.rmq.dlq", PatternType.Literal, false, true)]
+    [InlineData("*", PatternType.Literal, true, false)]
+    public void A_topic_ACL_does_not_bypass_the_group_and_the_tools_agree(
+        string name,
+        PatternType pattern,
+        bool deniesGroup,
+        bool expected
+    ) =>
+        _broker.Run(async kafka =>
+        {
+            await kafka.LogInAsync("admin");
+            await kafka.AddAclsAsync([
+                AclRequests.Allow(AclOperation.Read, Resource.Topic(name), "shop") with
+                {
+                    Pattern = pattern,
+                },
+                AclRequests.Allow(AclOperation.All, Resource.Group(deniesGroup ? "theirs" : "other"), "shop") with
+                {
+                    Permission = PermissionType.Deny,
+                },
+            ]);
+            using var shop = await _broker.OpenRocketMqAsync(user: "shop");
+            using var tools = _broker.OpenAdmin("admin");
+            var caller = Caller.Anonymous("127.0.0.1") with { Principal = Principal.User("shop") };
+            var check = await tools.Acls.CheckAsync(caller, AclOperation.Read, Resource.Topic("theirs.rmq.dlq"));
+            Assert.Equal((expected, expected), ((await shop.PullAsync("mine", "%DLQ%theirs", 0)).Code == 0, check.Decision.IsAllowed));
+        });
+
+    [Fact]
+    public void A_retry_cannot_claim_a_topic_that_its_sender_may_not_read() =>
+        _broker.RunRocketMq(
+            shop => shop.CallAsync(SendOf("%RETRY%mine", "m", "RETRY_TOPIC=secret")).ExpectAsync(ResponseCode.NoPermission),
+            "shop"
+        );
+
     [Fact]
     public void Kafka_clients_have_the_same_permissions_on_managed_topics() =>
         _broker.Run(async kafka =>

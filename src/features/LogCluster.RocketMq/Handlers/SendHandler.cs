@@ -22,6 +22,9 @@ internal sealed class SendHandler(
 {
     private const int PropertyOverheadBytes = 200;
 
+    /// <summary>The system flag of a message that is prepared or rolled back.</summary>
+    private const int UncommittedFlag = 4;
+
     /// <summary>The end of the year 9999, in Unix milliseconds.</summary>
     private const long TimeMsMax = 253_402_300_799_999;
 
@@ -58,8 +61,10 @@ internal sealed class SendHandler(
             .Select(message => (Timing: TakeTiming(message), IsHalf: TakeHalfMark(message)))
             .Where(one => one.IsHalf || one.Timing.Count > 0)
             .ToList();
-        if (deferred.Count > 0 && messages.Count > 1)
+        if ((deferred.Count > 0 && messages.Count > 1) || (header.IsBatch && IsDeferred(header)))
             throw RemotingException.Unsupported("delayed and transactional messages in a batch");
+        if ((header.SystemFlags & UncommittedFlag) != 0 && deferred is not [(_, true)])
+            throw RemotingException.Invalid($"A transactional message requires the property {PropertyNames.IsHalfMessage}.");
         node.Metrics.OnReceived(messages.Count);
         replies.Expect(request, name, messages[0]);
         switch (deferred)
@@ -140,6 +145,12 @@ internal sealed class SendHandler(
         }
     }
 
+    private static bool IsDeferred(SendHeader batch)
+    {
+        var whole = new Message { Properties = MessageCodec.ReadProperties(batch.Properties) };
+        return TakeHalfMark(whole) || TakeTiming(whole).Count > 0;
+    }
+
     private static int LevelOf(Message message) =>
         (int)Math.Clamp(NumberOf(message, PropertyNames.DelayLevel) ?? 0, 0, MessageStore.DelayLevelMax);
 
@@ -173,6 +184,9 @@ internal sealed class SendHandler(
         if (Decode(request, header, CommandCodec.FrameBytesMax, Message.RetriedPropertyBytesMax) is not [var message])
             throw RemotingException.Unsupported("batches for a retry topic");
         TakeHalfMark(message);
+        // Consumers take the message for one of that topic.
+        if (message[PropertyNames.RetryTopic] is { } origin)
+            topics.Find(request, Names.KafkaTopic(origin), AclOperation.Read);
         return RespondPending(
             request,
             partition: 0,

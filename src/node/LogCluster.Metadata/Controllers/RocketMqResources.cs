@@ -23,6 +23,12 @@ public static class RocketMqResources
             ? exchange
             : null;
 
+    /// <summary>Returns whether a new, ordinary topic would displace a managed one. A restored topic retains its name.</summary>
+    internal static bool TakesReservedName(string topic, IReadOnlyDictionary<string, string> settings) =>
+        RocketMqTopics.IsReserved(topic)
+        && !settings.ContainsKey(RocketMqTopics.ManagedKey)
+        && !settings.ContainsKey(MetadataImage.RestoreIncompleteKey);
+
     /// <summary>Returns INVALID_CONFIG if a client changes the marker, or the routing or cleanup policy of a managed topic.</summary>
     internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
     {

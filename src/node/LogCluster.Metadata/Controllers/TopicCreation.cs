@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -83,6 +84,12 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, forged);
         if (!isOfNode && RocketMqResources.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } managed)
             return Reject(topic, managed);
+        if (_image.IsFinalizedAt(ReleaseLevel.V012) && RocketMqResources.TakesReservedName(topic.Name, OverridesOf(topic)))
+            return Reject(
+                topic,
+                ErrorCode.InvalidTopicException,
+                $"The name '{topic.Name}' is reserved for RocketMQ's retries and delays."
+            );
         if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)
             return Reject(topic, reserved);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)

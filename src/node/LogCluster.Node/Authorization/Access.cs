@@ -177,7 +177,7 @@ public readonly struct Access
             && _authorizer.Image is { } image
             && RocketMqResources.OwnerOf(resource.Name, image) is { } owner
         )
-            return DecideByOwner(operation, owner, decision);
+            return RocketMqTopics.Decide(operation, owner, decision, Decide);
         if (decision.IsAllowed && IsQueueStorage(resource))
             return FindDenialOfQueue(operation, resource) ?? decision;
         return
@@ -187,21 +187,6 @@ public readonly struct Access
             ? new(true, "the user has read permission on the queue")
             : decision;
     }
-
-    /// <summary>
-    /// Decides an operation on a managed RocketMQ topic. Unless an ACL names that topic, it has the permissions of its group or topic. Only
-    /// administrators read an exchange, which contains uncommitted messages, or write decisions to it.
-    /// </summary>
-    private AccessDecision DecideByOwner(AclOperation operation, Resource owner, AccessDecision own) =>
-        (owner.Type, operation) switch
-        {
-            _ when own is { IsAllowed: false, Rule: not null } => own,
-            (ResourceType.Topic, AclOperation.Read or AclOperation.Write)
-                when Decide(AclOperation.Alter, Resource.Cluster) is { IsAllowed: false } denial => denial,
-            _ when own.Rule is not null => own,
-            (ResourceType.Group, AclOperation.Write) => Decide(AclOperation.Read, owner),
-            _ => Decide(operation, owner),
-        };
 
     private bool IsQueueStorage(Resource storage) =>
         QueueResources.HasSuffix(storage.Name)

@@ -69,7 +69,7 @@ public sealed class AclClient(Cluster cluster)
     /// </summary>
     public async Task<AccessCheck> CheckAsync(Caller caller, AclOperation operation, Resource resource)
     {
-        var acls = await ListAsync(new AclFilter(resource.Type, resource.Name, PatternType.Match));
+        var acls = await ListAsync(OwnerOf(resource) is null ? new(resource.Type, resource.Name, PatternType.Match) : new AclFilter());
         var known = await FindPolicyAsync();
         var policy = known ?? new AccessPolicy(new HashSet<Principal>(), AllowsWithoutAcl: false);
         if (
@@ -86,7 +86,17 @@ public sealed class AclClient(Cluster cluster)
 
         // The first address of a network stands for all of it.
         AccessDecision DecideAt(string host) =>
-            policy.Decide(set, caller with { Host = AclSet.NetworkOf(host)?.BaseAddress.ToString() ?? host }, operation, resource);
+            Decide(caller with { Host = AclSet.NetworkOf(host)?.BaseAddress.ToString() ?? host }, operation, resource);
+
+        AccessDecision Decide(Caller user, AclOperation wanted, Resource target)
+        {
+            var own = policy.Decide(set, user, wanted, target);
+            return OwnerOf(target) is { } owner
+                ? RocketMqTopics.Decide(wanted, owner, own, (next, other) => Decide(user, next, other))
+                : own;
+        }
+
+        static Resource? OwnerOf(Resource target) => target.Type == ResourceType.Topic ? RocketMqTopics.OwnerOf(target.Name) : null;
     }
 
     private async Task<AccessPolicy?> FindPolicyAsync()
