@@ -26,7 +26,9 @@ public sealed class DeliveryTests : IDisposable
         _broker.RunRocketMq(async client =>
         {
             Assert.Equal(["m"], BodiesOf(await client.PullAsync("g", "t", 0, $"queueId=1 {Waits}")));
-            await client.CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={1L << 48}").ExpectAsync();
+            await client
+                .CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={new PhysicalOffset(false, 1, 0).Value}")
+                .ExpectAsync();
             var retried = Assert.Single(MessagesOf(await client.PullAsync("g", "%RETRY%g", 0, Waits)));
             Assert.StartsWith(
                 properties,
@@ -34,9 +36,23 @@ public sealed class DeliveryTests : IDisposable
                 StringComparison.Ordinal
             );
             Assert.Equal((1, "t"), (retried.Attempts, retried["RETRY_TOPIC"]));
-            await client.CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={1L << 62} maxReconsumeTimes=1").ExpectAsync();
+            await client
+                .CallAsync(RequestCode.SendBack, $"group=g originTopic=t offset={new PhysicalOffset(true, 0, 0).Value} maxReconsumeTimes=1")
+                .ExpectAsync();
             Assert.Equal(2, Assert.Single(MessagesOf(await client.PullAsync("g", "%DLQ%g", 0))).Attempts);
         });
+    }
+
+    [Theory]
+    [InlineData(true, 0, 97, false)]
+    [InlineData(false, 4_095, 1_000_000_000_001, false)]
+    [InlineData(false, 16_382, 1, true)]
+    [InlineData(true, 1, (1L << 48) - 1, true)]
+    public void Usual_positions_are_exact_in_JavaScript(bool isRetry, int queue, long offset, bool isRounded)
+    {
+        var position = new PhysicalOffset(isRetry, queue, offset);
+        Assert.Equal(position, PhysicalOffset.From(position.Value));
+        Assert.Equal((isRounded, isRounded), (position.MayBeRounded, (long)(double)position.Value != position.Value));
     }
 
     [Fact]

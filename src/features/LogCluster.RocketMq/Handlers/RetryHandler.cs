@@ -56,7 +56,7 @@ internal sealed class RetryHandler(
         message.Attempts > (retriesMax < 0 ? DefaultRetriesMax : retriesMax);
 
     private static bool IsOffsetId(string id, PhysicalOffset position) =>
-        id.EndsWith($"{position.Value:X16}", StringComparison.OrdinalIgnoreCase);
+        !position.MayBeRounded && id.EndsWith($"{position.Value:X16}", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Reads a failed message. Its topic may have been recreated; after an error, the client sends its own copy.</summary>
     private async Task<(MessageQueue, Message)> FindFailedAsync(Request request, string group, PhysicalOffset position)

@@ -6,8 +6,11 @@ using System.Runtime.InteropServices;
 namespace LogCluster.RocketMq.Wire;
 
 /// <summary>
-/// The position of a message, packed into the number that RocketMQ calls the commit log offset: 1 bit for the retry topic, 14 for the
-/// partition and 48 for the offset.
+/// The position of a message, packed into the number that RocketMQ calls the commit log offset. JavaScript clients round
+/// numbers to 53 bits, so the rarely used bits come first.
+/// <code>
+/// high offset (8)  high partition (2) | low partition (12)  retry (1)  low offset (40)
+/// </code>
 /// </summary>
 /// <param name="IsRetry">Whether the message is in a retry topic. A send-back names the original topic even then.</param>
 [StructLayout(LayoutKind.Auto)]
@@ -16,11 +19,27 @@ internal readonly record struct PhysicalOffset(bool IsRetry, int Partition, long
     /// <summary>The partition of a message that waits in an exchange. Every real partition is lower.</summary>
     public const int PendingPartition = (1 << 14) - 1;
 
-    private const long OffsetMask = (1L << 48) - 1;
+    private const int LowOffsetBits = 40;
+    private const int PartitionShift = 41;
+    private const int HighOffsetShift = 55;
+    private const long RetryFlag = 1L << LowOffsetBits;
+    private const long LowOffsetMask = RetryFlag - 1;
 
-    public long Value => (IsRetry ? 1L << 62 : 0) | ((long)Partition << 48) | (Offset & OffsetMask);
+    public long Value =>
+        ((long)(byte)(Offset >> LowOffsetBits) << HighOffsetShift)
+        | ((long)Partition << PartitionShift)
+        | (IsRetry ? RetryFlag : 0)
+        | (Offset & LowOffsetMask);
 
-    public static PhysicalOffset From(long value) => new((value >> 62) != 0, (int)(value >> 48) & PendingPartition, value & OffsetMask);
+    /// <summary>Whether a JavaScript client may have rounded the value to that of another message.</summary>
+    public bool MayBeRounded => Value >= 1L << 53;
+
+    public static PhysicalOffset From(long value) =>
+        new(
+            (value & RetryFlag) != 0,
+            (int)(value >> PartitionShift) & PendingPartition,
+            ((value >>> HighOffsetShift) << LowOffsetBits) | (value & LowOffsetMask)
+        );
 
     /// <summary>Packs an IPv4 address and its port, as message ids and stored messages contain them; null for any other host.</summary>
     public static long? HostOf(PeerAddress address) =>
