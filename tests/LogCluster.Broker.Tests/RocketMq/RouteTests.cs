@@ -1,8 +1,5 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
-
-namespace LogCluster.Core.Tests;
-
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.RocketMq;
 using static LogCluster.Simulation.RocketMq.RocketMqClient;

@@ -68,7 +68,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
         }
 
         if (!isComplete)
-            node.Logger.LogRocketMqLookupIncomplete(topic);
+            node.Logger.LogRocketMqLookupIncomplete($"{Resource.Topic(topic)}");
         return new(found.Position > 0 ? ResponseCode.Success : ResponseCode.NotFound)
         {
             ["indexLastUpdateTimestamp"] = $"{node.Time.WallClockMs()}",

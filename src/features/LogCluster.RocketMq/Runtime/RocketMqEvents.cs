@@ -36,7 +36,7 @@ internal static partial class RocketMqEvents
     [LoggerMessage(
         EventId = EventIds.RocketMqLookupIncomplete,
         Level = LogLevel.Warning,
-        Message = "A RocketMQ lookup in {Topic} stopped before it had searched all messages. Specify a shorter time range"
+        Message = "A RocketMQ lookup in {Resource} stopped before it had searched all messages. Specify a shorter time range"
     )]
-    public static partial void LogRocketMqLookupIncomplete(this ILogger logger, string topic);
+    public static partial void LogRocketMqLookupIncomplete(this ILogger logger, string resource);
 }

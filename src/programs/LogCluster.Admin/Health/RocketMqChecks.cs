@@ -3,7 +3,7 @@ using LogCluster.Admin.DeadLetters;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of RocketMQ dead letters that await a redrive. The cluster creates their topics, so nobody may be watching.</summary>
+/// <summary>Warns of RocketMQ dead letters that await a redrive. The cluster creates their topics, so they may be unmonitored.</summary>
 internal static class RocketMqChecks
 {
     /// <summary>Limits the read of each dead-letter topic.</summary>

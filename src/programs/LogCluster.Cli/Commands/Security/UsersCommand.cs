@@ -54,7 +54,7 @@ internal static class UsersCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Delete a user's password and access keys. LogCluster also closes its connections. ACLs, quotas and tokens are not deleted.",
+            "Delete a user's password and access keys. LogCluster also closes its connections. ACLs, quotas and tokens remain.",
             "logctl users delete alice --execute"
         )
         {
