@@ -118,6 +118,12 @@ public sealed class KeyEffectTests
             ["schema.validation.key", "schema.validation.value", "schema.validation.subjects"]
         ),
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
+        ("LogCluster.Broker.Tests/RocketMq/RocketMqRequests.cs", ["rocketmq.listeners"]),
+        ("LogCluster.Broker.Tests/RocketMq/DeliveryTests.cs", ["rocketmq.managed"]),
+        (
+            "LogCluster.Broker.Tests/RocketMq/RouteTests.cs",
+            ["rocketmq.advertised.address", "rocketmq.broker.listeners", "rocketmq.cluster.name"]
+        ),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp10/TransactionTests.cs", ["amqp.transaction.bytes.max"]),
         ("LogCluster.Broker.Tests/Amqp/RabbitAdministrationTests.cs", ["amqp.administrator.manages.cluster", "amqp.consumer.timeout.ms"]),

@@ -143,6 +143,8 @@ public sealed class DeliveryTests : IDisposable
                 ],
             };
             Assert.Equal(ErrorCode.InvalidConfig, (await kafka.CallAsync(change, 1)).Responses[0].ErrorCode);
+            change.Resources[0].Configs = [new() { Name = "rocketmq.managed", Value = "false" }];
+            Assert.Equal(ErrorCode.InvalidConfig, (await kafka.CallAsync(change, 1)).Responses[0].ErrorCode);
             Assert.Equal(
                 [ErrorCode.PolicyViolation, ErrorCode.None, ErrorCode.UnknownTopicOrPartition],
                 [await DeleteAsync(Exchange), await DeleteAsync("t"), await DeleteAsync(Exchange)]

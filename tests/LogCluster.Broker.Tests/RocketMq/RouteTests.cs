@@ -53,6 +53,17 @@ public sealed class RouteTests : IDisposable
         });
 
     [Fact]
+    public void A_route_has_the_configured_cluster_name_and_address()
+    {
+        using var broker = new TestBroker(Listener, ("rocketmq.cluster.name", "shop"), ("rocketmq.advertised.address", "balancer:80"));
+        broker.RunRocketMq(async client =>
+        {
+            var route = JsonOf(await client.CallAsync(RequestCode.GetRoute, "topic=shop"))["brokerDatas"]![0]!;
+            Assert.Equal("shop balancer:80", $"{route["cluster"]} {route["brokerAddrs"]!["0"]}");
+        });
+    }
+
+    [Fact]
     public void A_stopping_node_leaves_the_routes_and_serves_its_clients_until_they_have_refreshed_theirs()
     {
         RocketMqClient? client = null;

@@ -20,6 +20,9 @@ internal sealed class ClusterHistory
         ("unclean.leader.election.interval.ms", "5000")
     );
     private readonly SortedDictionary<TopicIdPartition, PartitionReference> _references = [];
+
+    /// <summary>The lowest leader epoch that no deleted topic of each name has used.</summary>
+    private readonly Dictionary<string, int> _unusedEpochs = new(StringComparer.Ordinal);
     private readonly int[] _incarnations = new int[BrokerCount + 1];
     private readonly int[] _disks = new int[BrokerCount + 1];
     private readonly Random _random;
@@ -300,7 +303,12 @@ internal sealed class ClusterHistory
         }
 
         foreach (var gone in _references.Keys.Where(key => Image.FindTopic(key.TopicId) is null).ToList())
+        {
+            var deleted = before.FindTopic(gone.TopicId)!;
+            var next = deleted.Partitions[gone.Partition].LeaderEpoch.Value + 1;
+            _unusedEpochs[deleted.Name] = Math.Max(next, _unusedEpochs.GetValueOrDefault(deleted.Name));
             _references.Remove(gone);
+        }
     }
 
     private void Follow(TopicImage? before, TopicImage topic, int index, PartitionImage now)
@@ -309,7 +317,10 @@ internal sealed class ClusterHistory
         if (before is null || !before.Partitions.TryGetValue(index, out var old))
         {
             _references[key] = new PartitionReference(now);
-            Assert.Equal((0, 0), (now.LeaderEpoch.Value, now.PartitionEpoch));
+            Assert.Equal(
+                (before is null ? _unusedEpochs.GetValueOrDefault(topic.Name) : 0, 0),
+                (now.LeaderEpoch.Value, now.PartitionEpoch)
+            );
             return;
         }
 
