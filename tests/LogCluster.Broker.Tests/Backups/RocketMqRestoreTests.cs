@@ -107,6 +107,7 @@ public sealed class RocketMqRestoreTests : IDisposable
             Assert.Empty(first.Pushed);
             Assert.False(await other.TryLockAsync("g", "t"));
             var consumer = reconnects ? second : first;
+            await consumer.HeartbeatAsync("g", "t").ExpectAsync();
             await consumer.CommitAsync("g", "t", 3);
             Assert.Equal("2", (await consumer.PullAsync("g", "t", 3).ExpectAsync(ResponseCode.OffsetMoved))["nextBeginOffset"]);
             Assert.Equal(["early"], BodiesOf(await consumer.PullAsync("g", "t", 2)));

@@ -20,7 +20,7 @@ public sealed class GuardedMembersTests
     /// <summary>The types through which records can be read or written without a guard, and the harmless members of each.</summary>
     private static readonly Dictionary<string, string[]> Harmless = new()
     {
-        ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "TopicPartition"],
+        ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "Settings", "TopicPartition"],
         ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffsetAsync", "StalledHighWatermark"],
         ["PartitionLog"] =
         [

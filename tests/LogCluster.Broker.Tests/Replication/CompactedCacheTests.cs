@@ -62,6 +62,8 @@ public sealed class CompactedCacheTests : IDisposable
         {
             for (var id = 1; id <= 3; id++)
                 _cluster.Machine(id).ClockSkew = TimeSpan.FromDays(day);
+            // Tombstones expire only after the nodes have confirmed the new time.
+            _cluster.World.RunFor(TimeSpan.FromSeconds(4));
             write(day);
             _cluster.World.RunFor(TimeSpan.FromSeconds(4));
         }
