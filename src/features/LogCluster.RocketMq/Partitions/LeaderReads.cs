@@ -22,7 +22,7 @@ internal sealed class LeaderReads(RocketMqContext node)
     public void Register()
     {
         node.Links.Handle<PullMessages, PulledMessages>(PullAsync);
-        node.Links.Handle<LocateRecord, RecordLocation>(LocateAsync);
+        node.Links.Handle<LocateOffset, RecordLocation>(LocateAsync);
     }
 
     private Client ClientOf(string caller) =>
@@ -76,7 +76,7 @@ internal sealed class LeaderReads(RocketMqContext node)
         }
     }
 
-    private async Task<RecordLocation> LocateAsync(LocateRecord request)
+    private async Task<RecordLocation> LocateAsync(LocateOffset request)
     {
         var topic = TopicKey.WithId(request.TopicId);
         if (node.Services.Partitions.Find(topic, request.Partition) is not { } partition)
@@ -100,7 +100,7 @@ internal sealed class LeaderReads(RocketMqContext node)
         return location;
     }
 
-    private async Task SearchAsync(Partition partition, LocateRecord request, RecordLocation location)
+    private async Task SearchAsync(Partition partition, LocateOffset request, RecordLocation location)
     {
         var (client, quotas) = (ClientOf(request.Caller), node.Services.Quotas);
         using var deadline = new CancellationTokenSource(TimeSpan.FromMilliseconds(RocketMqContext.WaitMsMax), node.Time);

@@ -25,7 +25,7 @@ internal sealed class QueueReader(RocketMqContext node)
     {
         if (!queue.Exists)
             return new();
-        var call = new LocateRecord
+        var call = new LocateOffset
         {
             Caller = $"{request.Sender.Caller}",
             TopicId = queue.TopicId,

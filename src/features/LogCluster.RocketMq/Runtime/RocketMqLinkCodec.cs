@@ -12,7 +12,7 @@ internal sealed class RocketMqLinkCodec : ILinkCodec
         Kind<AnnounceListeners>(),
         Kind<PullMessages>(),
         Kind<PulledMessages>(),
-        Kind<LocateRecord>(),
+        Kind<LocateOffset>(),
         Kind<RecordLocation>(),
         Kind<MemberReport>(),
         Kind<MemberList>(),
