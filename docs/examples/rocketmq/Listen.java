@@ -18,6 +18,7 @@ public class Listen {
     }
 
     public static void main(String[] args) throws Exception {
+        System.setProperty("rocketmq.name-server", args[0]);
         try (var context = new GenericApplicationContext()) {
             context.registerBean(RocketMQTemplate.class, () -> template(args[0]));
             context.refresh();
