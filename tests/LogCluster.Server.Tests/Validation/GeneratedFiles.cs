@@ -119,6 +119,7 @@ internal static class GeneratedFiles
     private static bool IsOwn(string key) =>
         key.StartsWith("logcluster.", StringComparison.Ordinal)
         || key.StartsWith("amqp.", StringComparison.Ordinal)
+        || key.StartsWith("rocketmq.", StringComparison.Ordinal)
         || key.StartsWith("schema.", StringComparison.Ordinal)
         || key is "log.flush.policy" or "super.users" or "allow.everyone.if.no.acl.found";
 }
