@@ -24,7 +24,7 @@ public class Listen {
             context.refresh();
             context.getBean(RocketMQTemplate.class).syncSend("parcels:packed", "tea", 30_000);
 
-            context.registerBean(DefaultRocketMQListenerContainer.class, () -> container(args[0]));
+            context.registerBean("shipping", DefaultRocketMQListenerContainer.class, () -> container(args[0]));
             context.getBean(DefaultRocketMQListenerContainer.class).start();
             System.out.println(received.get());
         }
@@ -43,6 +43,7 @@ public class Listen {
         var container = new DefaultRocketMQListenerContainer();
         container.setRocketMQMessageListener(settings);
         container.setRocketMQListener(new Shipping());
+        container.setName("shipping");
         container.setNameServer(nameServer);
         container.setTopic(settings.topic());
         container.setConsumerGroup(settings.consumerGroup());
