@@ -41,6 +41,15 @@ public sealed class GoldenTests
             typeof(TrafficReport),
             typeof(OffsetChangeKey),
             typeof(OffsetChangeValue),
+            typeof(RocketMqGroup),
+            typeof(RocketMqMemberData),
+            typeof(MemberReport),
+            typeof(MemberList),
+            typeof(LockQueues),
+            typeof(UnlockQueues),
+            typeof(LockedQueues),
+            typeof(ResetGroupOffsets),
+            typeof(InspectGroup),
             typeof(Shared),
             .. SchemaFiles
                 .Read("src/foundations/LogCluster.Protocol/Schemas/Rpc")
