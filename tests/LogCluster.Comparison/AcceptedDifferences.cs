@@ -197,6 +197,7 @@ internal static class AcceptedDifferences
         select new Rule(ApiKey.DescribeConfigs, "", $"[share.{key}", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[consumption.", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[amqp.", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "[rocketmq.", OwnConfig),
         new(ApiKey.FindCoordinator, "a coordinator of", "ErrorMessage", OwnMessage),
         new(ApiKey.ShareGroupHeartbeat, "", "ErrorMessage", OwnWords),
         new(ApiKey.ShareGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
