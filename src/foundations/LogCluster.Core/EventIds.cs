@@ -114,6 +114,11 @@ public static class EventIds
     public const int BackupForked = 3065;
     public const int BackupDamaged = 3066;
     public const int TransactionIndexRepaired = 3067;
+    public const int StandbyRoleChanged = 3200;
+    public const int StandbyDelayed = 3201;
+    public const int StandbyTopicBlocked = 3202;
+    public const int StandbyLogTruncated = 3203;
+    public const int StandbyLogRestarted = 3204;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

@@ -66,6 +66,8 @@ internal static class CSharpType
             WireType.String => "string",
             WireType.Bytes => "ReadOnlyMemory<byte>",
             WireType.Records => "RecordData",
+            _ when field.Type.StructName!.Split('.') is { Length: 2 } parts && parts[1] == FieldType.Whole =>
+                $"LogCluster.Protocol.{parts[0]}",
             _ => $"{(field.Type.IsShared ? "LogCluster.Protocol" : message.Name)}.{field.Type.StructName}",
         };
 

@@ -36,6 +36,9 @@ internal sealed record FieldType(WireType Element, bool IsArray, string? StructN
 {
     public bool IsStruct => Element == WireType.Struct && !IsArray;
 
+    /// <summary>The name by which a field refers to a shared message itself, as in <c>RestorePoint.Whole</c>.</summary>
+    public const string Whole = nameof(Whole);
+
     public bool IsShared => StructName?.Contains(".") == true;
 
     /// <summary>The enum that an int8 field represents; null for all other fields.</summary>

@@ -20,7 +20,9 @@ internal sealed class SchemaParser
     {
         _reader = new StatementReader(text);
         var shared = sharedText.Length == 0 ? null : Parse("", sharedText);
-        _shared = new(shared?.Messages.SelectMany(message => message.Structs, Qualify) ?? []);
+        _shared = new(
+            shared?.Messages.SelectMany(message => message.Structs.Append(message.Body with { Name = FieldType.Whole }), Qualify) ?? []
+        );
         _sharedEnums = shared?.Enums ?? EquatableArray<EnumSchema>.Empty;
     }
 

@@ -36,7 +36,13 @@ public sealed class IncomingRpc
         var reader = new WireReader(_envelope.Body.ToArray()) { EntriesMax = entriesMax };
         var request = call.ReadRequest(ref reader);
         var entryCount = reader.EntryCount;
-        var records = (request as RestoreMetadataRequest)?.Records ?? (request as AlterAmqpCatalogRequest)?.Records;
+        var records = request switch
+        {
+            RestoreMetadataRequest restore => restore.Records,
+            AlterAmqpCatalogRequest catalog => catalog.Records,
+            AlterStandbyRequest standby => [.. standby.Records, .. standby.Topic?.Settings ?? []],
+            _ => null,
+        };
         for (var i = 0; i < records?.Count && !reader.Failed; i++)
         {
             reader = new(records[i]) { EntriesMax = entriesMax - entryCount };

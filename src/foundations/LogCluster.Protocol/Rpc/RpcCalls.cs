@@ -154,4 +154,36 @@ public static class RpcCalls
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =
         new(RpcId.RestoreMetadata, ClusterAction, BulkBytes, 30, Idempotent);
+
+    // Standby operations, from a tool to the standby coordinator.
+    public static RpcCall<EmptyMessage, StandbyReport> DescribeStandby { get; } =
+        new(RpcId.DescribeStandby, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<StandbyRequest, StandbyReport> ChangeStandby { get; } =
+        new(RpcId.ChangeStandby, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
+
+    // From a standby to any broker of its source.
+    public static RpcCall<TakeSyncPointRequest, SyncPoint> TakeSyncPoint { get; } =
+        new(RpcId.TakeSyncPoint, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<FenceSourceRequest, StandbyState> FenceSource { get; } =
+        new(RpcId.FenceSource, AlterCluster, SmallBytes, StepSeconds, Idempotent);
+
+    // Standby steps, from the standby coordinator to a broker or the active controller.
+    public static RpcCall<StandbyLogsRequest, StandbyLogList> DescribeStandbyLogs { get; } =
+        new(RpcId.DescribeStandbyLogs, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<StandbyLogsRequest, EmptyMessage> ReleaseStandbyLogs { get; } =
+        new(RpcId.ReleaseStandbyLogs, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<StandbyLogsRequest, CommitMarkerList> FindCommitMarkers { get; } =
+        new(RpcId.FindCommitMarkers, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<StandbyLogsRequest, EmptyMessage> TruncateStandbyLogs { get; } =
+        new(RpcId.TruncateStandbyLogs, ClusterAction, BulkBytes, TransferSeconds, Idempotent);
+    public static RpcCall<StandbyLogsRequest, EmptyMessage> FinishStandbyLogs { get; } =
+        new(RpcId.FinishStandbyLogs, ClusterAction, BulkBytes, TransferSeconds, Idempotent);
+    public static RpcCall<StandbyLogsRequest, EmptyMessage> AbortTransactions { get; } =
+        new(RpcId.AbortTransactions, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, StoredSyncPoint> ReadSyncPoint { get; } =
+        new(RpcId.ReadSyncPoint, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<StoredSyncPoint, StoredSyncPoint> StoreSyncPoint { get; } =
+        new(RpcId.StoreSyncPoint, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<AlterStandbyRequest, EmptyMessage> AlterStandby { get; } =
+        new(RpcId.AlterStandby, ClusterAction, BulkBytes, 30, Idempotent);
 }
