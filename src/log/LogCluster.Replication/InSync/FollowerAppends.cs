@@ -193,14 +193,17 @@ public sealed class FollowerAppends
     {
         var (end, latest) = (Log.LogEndOffset, Log.LeaderEpochs.Latest);
         var offset = step.TruncateTo!.Value;
+        // A standby's leader truncates committed records on purpose. It has saved them, and no replica has compacted them.
+        var isStandby = _partition.Settings.Standby != StandbyMode.None;
         // After metadata was lost, the leader may have been elected from an outdated ISR.
         var isSaved =
             offset < end
+            && !isStandby
             && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
             && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
-        if (_removals.UndoesCompaction(offset, _partition.HighWatermark.Current))
+        if (_removals.UndoesCompaction(offset, isStandby ? 0 : _partition.HighWatermark.Current))
             RequireRefetch(offset);
         Log.TruncateTo(offset, _context.WallClockMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);
@@ -208,7 +211,7 @@ public sealed class FollowerAppends
         // The log has read its transactions again, and does not know which of their markers are committed.
         Log.OnHighWatermarkAdvanced(_partition.HighWatermark.Current);
         var isUnchanged = Log.LogEndOffset == end && Log.LeaderEpochs.Latest == latest;
-        return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
+        return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, isStandby ? 0 : lost, isSaved);
     }
 
     /// <summary>Truncates or restarts the log to fit the leader's offset range, after a fetch failed with OFFSET_OUT_OF_RANGE.</summary>

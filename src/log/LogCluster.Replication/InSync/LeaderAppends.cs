@@ -65,7 +65,7 @@ public sealed class LeaderAppends
     {
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
-        if (_partition.Leader is not { } leader || _partition.Settings.IsRestoring)
+        if (_partition.Leader is not { } leader || !_partition.Settings.IsInService)
             return Postpone(NoLeader);
         if (acks == -1 && !HasEnoughReplicas(leader, leader.InSync.Members.Length))
             return Postpone(ErrorCode.NotEnoughReplicas);
@@ -222,7 +222,7 @@ public sealed class LeaderAppends
         if (!HasEnoughReplicas(leader, leader.InSync.Members.Length))
             return ProduceResult.Refused(ErrorCode.NotEnoughReplicas);
         // The transaction has written to a deleted topic of this name. Its marker would take the offset of a restored record.
-        if (_partition.Settings.IsRestoring)
+        if (_partition.Settings.IsHidden)
             return new ProduceResult(ErrorCode.None, null, -1, -1, -1, -1) { LeaderEpoch = leader.Epoch };
         using var batch = new RecordBatchBuilder(capacityBytes: 128);
         marker.End.AppendTo(batch, marker.ProducerId, marker.ProducerEpoch, _context.WallClockMs);

@@ -22,6 +22,7 @@ public sealed class Partition
     /// <summary>Monitors the log's acknowledgeable offset; created by the first wait.</summary>
     private OffsetMonitor? _synced;
     private AsyncSignal? _alterations;
+    private StandbyAppends? _standby;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
@@ -81,6 +82,9 @@ public sealed class Partition
 
     public ReplicaFaults Faults { get; }
 
+    /// <summary>The operations of a standby cluster. Created on first use.</summary>
+    public StandbyAppends Standby => _standby ?? LazyInitializer.EnsureInitialized(ref _standby, () => new(this, _core, _lock, _context));
+
     public PartitionLeadership Leadership => _core.Leadership;
 
     public PartitionSettings Settings => _settings;
@@ -134,7 +138,14 @@ public sealed class Partition
     public BackupHold Backup { get; } = new();
 
     /// <summary>The offset below which retention and compaction may remove records.</summary>
-    public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : HighWatermark.Current;
+    public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : PermanentEndOffset;
+
+    /// <summary>The offset below which tiered storage may upload records.</summary>
+    public long UploadableEndOffset => Log.LastStableOffset(PermanentEndOffset);
+
+    /// <summary>The offset below which neither a clean election nor a standby's promotion truncates the log.</summary>
+    private long PermanentEndOffset =>
+        _settings.Standby == StandbyMode.None ? HighWatermark.Current : Math.Min(HighWatermark.Current, Standby.SyncedOffset);
 
     /// <summary>
     /// Returns the offset from which compaction must retain tombstones and transaction markers, so that followers can finish copying the
@@ -165,10 +176,23 @@ public sealed class Partition
 
     public void Configure(PartitionSettings settings)
     {
+        if (_settings.Standby != StandbyMode.None && settings.Standby == StandbyMode.None)
+            Promote();
         _settings = settings;
         Log.Config = settings.Log;
         NotifyWatches();
         SignalChange();
+    }
+
+    /// <summary>Begins a promoted leader's own epoch in the log, so that consumers find where the source's history ends (KIP-320).</summary>
+    private void Promote()
+    {
+        lock (_lock)
+        {
+            _standby = null;
+            if (Leader is { } leader)
+                AssignEpoch(leader.Epoch);
+        }
     }
 
     /// <summary>The signal that <see cref="NotifyWatches"/> sets. It is created only when the partition is watched.</summary>
@@ -211,7 +235,8 @@ public sealed class Partition
         // First, so that the fetches that end here find no leader, and do not try again at once.
         _core.EndEpoch();
         EndLeaderWaits();
-        if (leadership.Leader == _context.Self && !_isOffline)
+        // A standby's log contains only the epochs of its source.
+        if (leadership.Leader == _context.Self && !_isOffline && _settings.Standby == StandbyMode.None)
             AssignEpoch(leadership.Epoch);
         _core.StartEpoch(leadership, Log.LogEndOffset, _context.MonotonicMs);
         AdvanceHighWatermark();
@@ -319,7 +344,7 @@ public sealed class Partition
         _context.Interleave?.Invoke();
         lock (_lock)
         {
-            if (Leader?.Epoch != epoch)
+            if (Leader?.Epoch != epoch || !Accepts(origin, batch.Span))
                 return AppendResult.Refused(ErrorCode.NotLeaderOrFollower);
             var refusal = verify?.Invoke() ?? ErrorCode.None;
             if (refusal != ErrorCode.None)
@@ -343,6 +368,42 @@ public sealed class Partition
 
         SignalChange();
         return appended;
+    }
+
+    /// <summary>Checks the role of the cluster. It runs under the lock, so no append can follow the final sync point.</summary>
+    private bool Accepts(AppendOrigin origin, ReadOnlySpan<byte> batch) =>
+        _settings switch
+        {
+            { IsFenced: true } => RecordBatchHeader.TryRead(batch, out var header) == BatchReadStatus.Complete
+                && header is { IsControl: true, IsTransactional: true },
+            { Standby: StandbyMode.Stopped } => origin != AppendOrigin.Client,
+            var settings => settings.Standby == StandbyMode.None,
+        };
+
+    /// <summary>Appends the batches of a standby's source. Requires the lock. Throws <see cref="IOException"/>.</summary>
+    internal ErrorCode AppendAsStandby(ReadOnlyMemory<byte> batches)
+    {
+        try
+        {
+            var appended = Log.AppendAsFollower(batches, _context.WallClockMs);
+            AdvanceHighWatermark();
+            return appended.Error;
+        }
+        catch (IOException e)
+        {
+            Faults.ReportFailure(e);
+            throw;
+        }
+    }
+
+    /// <summary>Publishes the offsets of a standby leader's log after a truncation or restart. Requires the lock.</summary>
+    internal void OnLeaderLogReset()
+    {
+        PublishHighWatermark();
+        Log.OnHighWatermarkAdvanced(HighWatermark.Current);
+        _logEnd?.Reset(Log.LogEndOffset);
+        _logEnd?.Interrupt();
+        NotifyWatches();
     }
 
     /// <summary>

@@ -38,7 +38,7 @@ public sealed class PartitionReads
     {
         if (Check(currentEpoch, alsoFromFollower) is var fault and not ErrorCode.None)
             return PartitionRead.Failed(fault);
-        if (_partition.Settings.IsRestoring)
+        if (_partition.Settings.IsHidden)
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         var highWatermark = _partition.HighWatermark.Current;
         var lastStableOffset = Log.LastStableOffset(highWatermark);
@@ -134,11 +134,7 @@ public sealed class PartitionReads
     /// </summary>
     public PartitionRead? FindDivergence(OffsetAndEpoch position, LeaderEpoch currentEpoch, bool alsoFromFollower)
     {
-        if (
-            position.Epoch == LeaderEpoch.None
-            || Check(currentEpoch, alsoFromFollower) != ErrorCode.None
-            || _partition.Settings.IsRestoring
-        )
+        if (position.Epoch == LeaderEpoch.None || Check(currentEpoch, alsoFromFollower) != ErrorCode.None || _partition.Settings.IsHidden)
             return null;
         var highWatermark = _partition.HighWatermark.Current;
         return WithDivergence(new(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null), position);
@@ -146,7 +142,12 @@ public sealed class PartitionReads
 
     private PartitionRead? WithDivergence(in PartitionRead empty, OffsetAndEpoch position)
     {
-        if (position.Epoch == LeaderEpoch.None || _context.Rules.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging)
+        // A standby leader does not begin its own epoch, so a follower may have a later one.
+        var epoch =
+            _partition.Settings.Standby != StandbyMode.None && Log.LeaderEpochs.Latest is var latest && latest < position.Epoch
+                ? latest
+                : position.Epoch;
+        if (position.Epoch == LeaderEpoch.None || _context.Rules.DivergenceOf(EndOfEpoch(epoch), position) is not { } diverging)
             return null;
         var isKnown = diverging.Epoch != LeaderEpoch.None && position.Offset >= Log.LogStartOffset;
         return isKnown ? empty with { Diverging = diverging } : PartitionRead.Failed(ErrorCode.OffsetOutOfRange);
@@ -224,7 +225,7 @@ public sealed class PartitionReads
         CancellationToken cancellation = default
     )
     {
-        if (_partition.Settings.IsRestoring && !forReplica)
+        if (_partition.Settings.IsHidden && !forReplica)
             return (ErrorCode.NotLeaderOrFollower, null);
         var highWatermark = _partition.HighWatermark.Current;
         var limit =

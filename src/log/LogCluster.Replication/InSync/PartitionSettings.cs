@@ -22,8 +22,17 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>Whether the log is backed up, so that records are retained until they are uploaded; see <see cref="BackupHold"/>.</summary>
     public bool IsBackedUp { get; init; }
 
-    /// <summary>Whether a restore is writing the log. Clients see no leader meanwhile.</summary>
-    public bool IsRestoring { get; init; }
+    /// <summary>Whether a restore or a standby is writing the log. Clients see no leader meanwhile.</summary>
+    public bool IsHidden { get; init; }
+
+    /// <summary>Whether the log is a copy of another cluster's; see <see cref="StandbyAppends"/>.</summary>
+    public StandbyMode Standby { get; init; }
+
+    /// <summary>Whether another cluster has taken over the topic. The log then accepts only transaction markers.</summary>
+    public bool IsFenced { get; init; }
+
+    /// <summary>Whether producers, queues and exchanges may use the log.</summary>
+    public bool IsInService => !IsHidden && !IsFenced;
 
     /// <summary>Whether record expiry is paused after a restore, until an operator resumes it.</summary>
     public bool SuspendsExpiry { get; init; }

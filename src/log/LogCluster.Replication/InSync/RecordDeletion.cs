@@ -20,7 +20,7 @@ public static class RecordDeletion
     {
         if (partition.Reading.CheckLeader(LeaderEpoch.None) is var fault and not ErrorCode.None)
             return (fault, NoOffset);
-        if (!partition.Settings.Log.DeletesByRetention || partition.Settings.IsRestoring)
+        if (!partition.Settings.Log.DeletesByRetention || partition.Settings.IsHidden)
             return (ErrorCode.PolicyViolation, NoOffset);
         var (error, target, lowWatermark) = partition.DeleteBelow(offset, RemovalCause.Request);
         if (error != ErrorCode.None)

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -13,18 +14,32 @@ public static class TruncatedRecords
     /// <summary>
     /// Copies the batches from this offset on, durably. The log must not change meanwhile. Throws <see cref="IOException"/>.
     /// </summary>
-    public static void Save(PartitionLog log, long offset)
+    public static void Save(PartitionLog log, long offset) => Save(log, offset, prefix: log.Directory + Path.DirectorySeparatorChar);
+
+    /// <summary>
+    /// Like <see cref="Save(PartitionLog, long)"/>, but the copies survive the deletion of the topic: they are stored beside the
+    /// partition's directory, as <c>TOPIC-PARTITION.OFFSET.log.truncated</c>.
+    /// </summary>
+    public static void SaveOutside(PartitionLog log, long offset)
+    {
+        // A file name has at most 255 characters.
+        const int TopicLengthMax = 190;
+        var (topic, partition) = log.Partition;
+        Save(log, offset, Path.Combine(Path.GetDirectoryName(log.Directory)!, $"{Excerpt.OfBytes(topic, TopicLengthMax)}-{partition}."));
+    }
+
+    private static void Save(PartitionLog log, long offset, string prefix)
     {
         var copies = new List<string>();
         try
         {
             foreach (var segment in log.View.Segments[Math.Max(log.View.IndexOf(offset), 0)..])
             {
-                if (Save(log, segment, Math.Max(offset, segment.BaseOffset)) is { } copy)
+                if (Save(log, segment, Math.Max(offset, segment.BaseOffset), prefix) is { } copy)
                     copies.Add(copy);
             }
 
-            log.Disk.FlushDirectory(log.Directory);
+            log.Disk.FlushDirectory(Path.GetDirectoryName(prefix)!);
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
@@ -35,14 +50,14 @@ public static class TruncatedRecords
     }
 
     /// <summary>Copies one segment's batches from this offset on, and returns the copy's path; null if there are no such batches.</summary>
-    private static string? Save(PartitionLog log, LogSegment segment, long offset)
+    private static string? Save(PartitionLog log, LogSegment segment, long offset, string prefix)
     {
         if (!segment.TryLease())
             throw new IOException($"{segment.Path} was replaced while its records were saved.");
         try
         {
             var position = SegmentTruncation.FindEnd(segment, offset).Position;
-            var path = new SegmentFile(log.Directory, offset, Extension).Path;
+            var path = prefix + Path.GetFileName(new SegmentFile(log.Directory, offset, Extension).Path);
             return position < segment.SizeBytes ? log.Disk.CopyAside(segment.File, position, segment.SizeBytes, path) : null;
         }
         finally
