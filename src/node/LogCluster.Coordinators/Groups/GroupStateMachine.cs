@@ -196,7 +196,12 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         foreach (var one in positions)
         {
             var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.TimestampMs, null, one.TopicId);
-            decision.Write(GroupRecords.Offset(groupId, one.Partition.Topic, one.Partition.Partition, offset));
+            var (topic, partition) = one.Partition;
+            decision.Write(
+                one.Offset < 0
+                    ? GroupRecords.OffsetTombstone(groupId, topic, partition)
+                    : GroupRecords.Offset(groupId, topic, partition, offset)
+            );
         }
 
         return decision.Reply(ErrorCode.None);

@@ -4,6 +4,7 @@ using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
@@ -22,9 +23,9 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
 
     public bool IsOfWholeGroup => isOfWholeGroup;
 
-    public bool AppliesIn(MetadataImage image) => topics.Exists(image.IsRestoring);
+    public bool AppliesIn(MetadataImage image) => topics.Exists(image.IsHidden);
 
-    public IReadOnlyList<string> TopicsIn(MetadataImage image) => topics.FindAll(image.IsRestoring);
+    public IReadOnlyList<string> TopicsIn(MetadataImage image) => topics.FindAll(image.IsHidden);
 
     /// <summary>Lists the running subscribers of one shard, and pauses them unless the request is a preview.</summary>
     public static SubscriberList Decide(PauseSubscribersRequest request, GroupDecisionBuilder decision)
@@ -38,7 +39,7 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
             // A RocketMQ consumer without offsets, such as a broadcasting one, restarts at the first record and skips nothing.
             if (!hasCommits && group is ClassicGroup { IsRocketMq: true })
                 continue;
-            if (!request.IsPreview && hasCommits && read.Exists(decision.Image.IsRestoring))
+            if (!request.IsPreview && hasCommits && read.Exists(decision.Image.IsHidden))
                 Pause(group, read, decision);
             response.Groups.Add(
                 new()

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.ShareStates;
@@ -154,9 +155,13 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
 
     /// <summary>Restores a state from a backup. A state that a leader has already read is in use, and remains unchanged.</summary>
     public Decision<ErrorCode> Restore(ShareKey key, ShareState state) =>
-        _states.GetValueOrDefault(key)?.Summary is var known && known is { LeaderEpoch: not Unread }
+        _states.GetValueOrDefault(key)?.Summary is var known && known is { LeaderEpoch: not Unread } && !IsStandbyCopy(key)
             ? ErrorCode.None
             : Replace(key, known?.StateEpoch ?? 0, state);
+
+    /// <summary>Returns whether a state is left over from the time when this standby was the primary.</summary>
+    private bool IsStandbyCopy(ShareKey key) =>
+        context.Image.FindTopic(key.Partition.TopicId) is { } topic && context.Image.IsStandbyCopy(topic.Name);
 
     public Decision<ErrorCode> Delete(ShareKey key) =>
         new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);

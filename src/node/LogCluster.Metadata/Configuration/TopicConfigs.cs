@@ -183,7 +183,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
 /// <summary>The topic keys that list throttled replicas: <c>*</c>, or partition:broker pairs (KIP-73).</summary>
 public static class ReplicaThrottle
 {
-    internal static bool IsKey(string name) => name is "leader.replication.throttled.replicas" or "follower.replication.throttled.replicas";
+    public static bool IsKey(string name) => name is "leader.replication.throttled.replicas" or "follower.replication.throttled.replicas";
 
     /// <summary>Returns the partitions whose replica on this broker is throttled; null if all partitions are throttled.</summary>
     public static IReadOnlyList<int>? Of(string[] parts, NodeId broker)

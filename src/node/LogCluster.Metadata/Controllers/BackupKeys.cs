@@ -20,25 +20,32 @@ public static class BackupKeys
     public static IReadOnlyList<string> OfRestore { get; } =
     [MetadataImage.RestoreSourceKey, MetadataImage.RestoreIncompleteKey, OriginKey];
 
+    /// <summary>Returns whether a setting describes this cluster's own backup, restore or standby, and so is never copied.</summary>
+    public static bool IsLocal(string key) =>
+        IsOfBackup(key) || OfRestore.Contains(key, StringComparer.Ordinal) || StandbyKeys.All.Contains(key, StringComparer.Ordinal);
+
     public static bool IsOfBackup(string key) => key.StartsWith(Prefix, StringComparison.Ordinal);
 
     /// <summary>
     /// Returns whether a backup can copy a topic's log. It excludes topics being restored, and system topics whose state is saved instead.
     /// </summary>
     public static bool Covers(TopicImage topic, MetadataImage image) =>
-        SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
+        SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsHidden(topic.Name);
 
     /// <summary>
     /// Returns whether the include and exclude patterns select a topic for backup. A RocketMQ exchange follows its topic. The schema
     /// registry topic and RocketMQ retry and dead-letter topics are included unless explicitly excluded, because they may serve any topic.
     /// </summary>
-    public static bool Selects(string topic, NodeConfig config) =>
+    public static bool Selects(string topic, NodeConfig config) => Selects(topic, config.BackupTopicsInclude, config.BackupTopicsExclude);
+
+    /// <inheritdoc cref="Selects(string, NodeConfig)"/>
+    public static bool Selects(string topic, IReadOnlyList<string> include, IReadOnlyList<string> exclude) =>
         RocketMqTopics.OwnerOf(topic) switch
         {
-            { Type: ResourceType.Topic } target => Selects(target.Name, config),
-            _ when Matches(config.BackupTopicsExclude, topic) => false,
+            { Type: ResourceType.Topic } target => Selects(target.Name, include, exclude),
+            _ when Matches(exclude, topic) => false,
             { Type: ResourceType.Group } => true,
-            _ => config.BackupTopicsInclude is [] || topic == RegistryCall.Topic || Matches(config.BackupTopicsInclude, topic),
+            _ => include is [] || topic == RegistryCall.Topic || Matches(include, topic),
         };
 
     /// <summary>Returns whether a topic name matches one of these patterns, which may contain <c>*</c> and <c>?</c>.</summary>
@@ -46,14 +53,12 @@ public static class BackupKeys
         patterns.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, topic, ignoreCase: false));
 
     /// <summary>
-    /// Preserves the backup and restore settings during AlterConfigs, which removes all keys that it does not list. Losing them would stop
+    /// Preserves the backup, restore and standby settings during AlterConfigs, which removes all keys that it does not list. Losing them would stop
     /// a backup or expire restored records.
     /// </summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
     {
-        foreach (
-            var (key, value) in old.Where(setting => IsOfBackup(setting.Key) || OfRestore.Contains(setting.Key, StringComparer.Ordinal))
-        )
+        foreach (var (key, value) in old.Where(setting => IsLocal(setting.Key)))
             values.TryAdd(key, value);
     }
 

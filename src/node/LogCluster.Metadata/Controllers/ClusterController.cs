@@ -214,4 +214,8 @@ public sealed class ClusterController : IStateMachine
 
     /// <summary>Restores the metadata records that are in a backup but missing from the cluster. Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<RpcResult<EmptyMessage>> RestoreMetadata(RestoreMetadataRequest request) => RestoredRecords.Decide(_state, request);
+
+    /// <summary>Changes the role or a topic of a standby; see <see cref="StandbyAlteration"/>.</summary>
+    public Decision<RpcResult<EmptyMessage>> AlterStandby(AlterStandbyRequest request) =>
+        new StandbyAlteration(_state, _random).Decide(request);
 }

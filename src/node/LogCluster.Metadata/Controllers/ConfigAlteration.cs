@@ -94,6 +94,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return managed;
         if (!isOfNode && BackupKeys.FaultOfChange(image.ConfigsOf(resource), values) is { } forged)
             return forged;
+        if (StandbyTopics.FaultOfChange(resource, values, image) is { } ofStandby)
+            return ofStandby;
         // An appended list may be too long for a record.
         if (values.FirstOrDefault(pair => Encoding.UTF8.GetByteCount(pair.Value) > WireLimits.StringBytesMax).Key is { } tooLong)
             return new Fault(

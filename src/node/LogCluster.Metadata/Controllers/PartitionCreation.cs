@@ -15,6 +15,9 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
     private int _added;
 
+    /// <summary>Whether the request copies a topic of a standby's source.</summary>
+    public bool IsOfStandby { get; init; }
+
     public MetadataDecision<CreatePartitionsResponse> Decide(CreatePartitionsRequest request)
     {
         var response = new CreatePartitionsResponse();
@@ -39,6 +42,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     {
         if (_image.FindTopic(wanted.Name) is not { } topic)
             return Fault.UnknownTopic with { Message = null };
+        if (!IsOfStandby && StandbyTopics.FaultOfCreation(topic.Name, _image) is { } foreign)
+            return foreign;
         var present = topic.Partitions.Count;
         if (wanted.Count == present)
             return new Fault(ErrorCode.InvalidPartitions, $"Topic already has {present} partition(s).");

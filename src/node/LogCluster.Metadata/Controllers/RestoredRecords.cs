@@ -23,21 +23,39 @@ public static class RestoredRecords
         [.. MissingIn(state.Image, records), .. records.OfType<PartitionRecord>().SelectMany(wanted => RaiseEpoch(state, wanted))];
 
     /// <summary>Raises the leader epoch of a hidden partition to the requested one, and above those of its deleted predecessors.</summary>
-    private static IEnumerable<PartitionRecord> RaiseEpoch(ControllerState state, PartitionRecord wanted)
+    private static IEnumerable<PartitionRecord> RaiseEpoch(ControllerState state, PartitionRecord wanted) =>
+        state.Image.FindTopic(wanted.TopicId) is { } topic && state.Image.IsRestoring(topic.Name)
+            ? RaiseEpoch(topic, wanted.PartitionId, new(Math.Max(wanted.LeaderEpoch, state.DeletedEpochs.NextOf(topic.Name))))
+            : [];
+
+    /// <summary>Returns the record that raises a partition's leader epoch; none if it is high enough.</summary>
+    internal static IEnumerable<PartitionRecord> RaiseEpoch(TopicImage topic, int index, LeaderEpoch epoch)
     {
-        if (state.Image.FindTopic(wanted.TopicId) is not { } topic || !state.Image.IsRestoring(topic.Name))
-            yield break;
-        var epoch = new LeaderEpoch(Math.Max(wanted.LeaderEpoch, state.DeletedEpochs.NextOf(topic.Name)));
-        if (topic.Partitions.GetValueOrDefault(wanted.PartitionId) is { } current && current.LeaderEpoch < epoch)
-            yield return MetadataImageRecords.Partition(
-                topic.Id,
-                wanted.PartitionId,
-                current with
-                {
-                    LeaderEpoch = epoch,
-                    PartitionEpoch = current.PartitionEpoch + 1,
-                }
-            );
+        if (topic.Partitions.GetValueOrDefault(index) is not { } current || current.LeaderEpoch >= epoch)
+            return [];
+        var raised = current with { LeaderEpoch = epoch, PartitionEpoch = current.PartitionEpoch + 1 };
+        return [MetadataImageRecords.Partition(topic.Id, index, raised)];
+    }
+
+    /// <summary>Returns the settings of a topic or group as records, with their owners.</summary>
+    public static List<ConfigRecord> SettingsOf(ConfigResource resource, MetadataImage image) =>
+        [.. image.ConfigsOf(resource).Select(setting => image.Owners.RecordOf(resource, setting.Key, setting.Value))];
+
+    /// <summary>Returns the records that give a topic or group exactly these settings. Only a standby replaces settings.</summary>
+    public static List<ConfigRecord> ChangesTo(List<ConfigRecord> settings, ConfigResource resource, MetadataImage image)
+    {
+        var current = SettingsOf(resource, image);
+        return
+        [
+            .. settings.Where(wanted => !current.Exists(known => Satisfies(known, wanted))),
+            .. from known in current where !settings.Exists(wanted => wanted.Name == known.Name) select resource.ToRecord(known.Name, null),
+        ];
+
+        static bool Satisfies(ConfigRecord known, ConfigRecord wanted) =>
+            (known.Name, known.Value) == (wanted.Name, wanted.Value) && !OwnersOf(wanted).Except(OwnersOf(known)).Any();
+
+        static IEnumerable<(string, string)> OwnersOf(ConfigRecord setting) =>
+            setting.Owners.SelectMany(claim => claim.Topics, (claim, topic) => (claim.Owner, topic));
     }
 
     /// <summary>Returns the settings, credentials, permissions and quotas that a restore would add to this image.</summary>

@@ -27,6 +27,7 @@ public static class RocketMqResources
     internal static bool TakesReservedName(string topic, IReadOnlyDictionary<string, string> settings) =>
         RocketMqTopics.IsReserved(topic)
         && !settings.ContainsKey(RocketMqTopics.ManagedKey)
+        && !settings.ContainsKey(StandbyKeys.Copy)
         && !settings.ContainsKey(MetadataImage.RestoreIncompleteKey);
 
     /// <summary>Returns INVALID_CONFIG if a client changes the marker, or the routing or cleanup policy of a managed topic.</summary>

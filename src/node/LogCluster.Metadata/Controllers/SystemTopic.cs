@@ -108,9 +108,23 @@ public sealed class SystemTopic
                         + "brokers first.",
         };
 
+    /// <summary>The latest sync point of a standby, in chunks. Its leader deletes the earlier ones.</summary>
+    public static SystemTopic SyncPoints { get; } =
+        new("__standby_points", "the sync point")
+        {
+            IsInternal = true,
+            IsAlwaysDurable = true,
+            IgnoresRetention = true,
+            PartitionCount = 1,
+            RequiredSettings = [(PolicyKey, "delete")],
+            DefaultSettings = (_, replicas) =>
+                [(MinInSyncKey, replicas < 3 ? "1" : "2"), ("segment.bytes", $"{8 << 20}"), ("unclean.leader.election.enable", "false")],
+            FindDependent = (name, image) => image.Standby.IsCoordinated() ? $"The standby requires {name}." : null,
+        };
+
     public static IReadOnlyList<SystemTopic> All => Table;
 
-    private static SystemTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas];
+    private static SystemTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas, SyncPoints];
 
     public string Name { get; }
 
@@ -166,6 +180,9 @@ public sealed class SystemTopic
 
     /// <summary>Returns <see cref="IsInternal"/> for any topic name.</summary>
     public static bool IsInternalName(string name) => RowOf(name) is { IsInternal: true };
+
+    /// <summary>Returns whether the records of a topic are valid in another cluster.</summary>
+    public static bool HasPortableLog(string name) => RowOf(name) is null or { IsBackedUp: true };
 
     /// <summary>Returns whether a name has Kafka's prefix for system topics, or collides with that prefix.</summary>
     public static bool HasReservedPrefix(string name) => name is ['_' or '.', '_' or '.', ..];

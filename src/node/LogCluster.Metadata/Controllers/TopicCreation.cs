@@ -29,6 +29,9 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
     private int _partitions;
 
+    /// <summary>Whether the request copies a topic of a standby's source.</summary>
+    public bool IsOfStandby { get; init; }
+
     public MetadataDecision<CreateTopicsResponse> Decide(CreateTopicsRequest request)
     {
         // Sorting the names of all topics would cost each request milliseconds.
@@ -92,6 +95,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             );
         if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)
             return Reject(topic, reserved);
+        if (!IsOfStandby && FaultOfStandby(topic) is { } foreign)
+            return Reject(topic, foreign);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)
             return Reject(topic, badExchange);
         if (PlacementOf(topic, out var placement) is { } badPlacement)
@@ -133,6 +138,9 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             ]);
         return Accept(topic, id, placement);
     }
+
+    private Fault? FaultOfStandby(CreateTopicsRequest.CreatableTopic topic) =>
+        StandbyTopics.FaultOfCreation(topic.Name, _image) ?? StandbyTopics.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic));
 
     private Fault? PlacementOf(CreateTopicsRequest.CreatableTopic topic, out SortedDictionary<int, ImmutableArray<NodeId>> placement)
     {

@@ -30,6 +30,7 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         foreach (var topic in topics.Values)
         {
             var refusal = SystemTopic.Find(topic.Name, image)?.FaultOfDeletion(image)
+                ?? StandbyTopics.FaultOfChange(topic.Name, image)
                 ?? RocketMqResources.FaultOfDeletion(topic.Name, image, topics.ContainsKey)
                 ?? allowance?.Spend(topic.Partitions.Count);
             AddResult(topic.Name, topic.Id, refusal);

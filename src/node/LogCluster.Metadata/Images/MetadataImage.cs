@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
@@ -16,6 +17,8 @@ public sealed record MetadataImage
 {
     public const string RestoreSourceKey = "restore.source";
     public const string RestoreIncompleteKey = "restore.incomplete";
+
+    private static readonly StandbyState NoStandby = new();
 
     public static MetadataImage Empty { get; } = new();
 
@@ -63,6 +66,9 @@ public sealed record MetadataImage
     public QuotaImage Quotas { get; init; } = QuotaImage.Empty;
 
     public OwnerImage Owners { get; init; } = OwnerImage.Empty;
+
+    /// <summary>The decoded value of <see cref="StandbyKeys.State"/>. Callers must not modify it.</summary>
+    public StandbyState Standby { get; init; } = NoStandby;
 
     /// <summary>The cluster's metadata.version; the newest level if none has been set yet.</summary>
     public short MetadataVersion => Features.GetValueOrDefault(MetadataVersions.FeatureName, MetadataVersions.Newest);

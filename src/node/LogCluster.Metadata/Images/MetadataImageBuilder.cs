@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
@@ -226,6 +227,11 @@ public sealed class MetadataImageBuilder
         };
         if (resource.Type == ConfigResource.TopicType && _image.FindTopic(resource.Name) is { } topic)
             ChangedTopics.Add(topic.Id);
+        if (resource != ConfigResource.AllBrokers || config.Name != StandbyKeys.State)
+            return;
+        _image = _image with { Standby = StandbyKeys.Decode<StandbyState>(config.Value) };
+        // The role may hide, show or fence any topic.
+        ChangedTopics.UnionWith(_image.TopicNamesById.Keys);
     }
 }
 

@@ -86,6 +86,10 @@ public sealed class NodeAuthentication
 
     internal ClientSecurity ToControllers { get; private set; } = ClientSecurity.None;
 
+    /// <summary>The SASL users as which this node connects to other nodes.</summary>
+    public IEnumerable<string> OwnUsers =>
+        new[] { ToBrokers, ToControllers }.Select(security => security.Sasl?.Account?.User).OfType<string>();
+
     /// <summary>
     /// Sets up TLS for the HTTP listener. Throws <see cref="BrokerConfigurationException"/> if its settings or certificates are invalid.
     /// </summary>

@@ -26,6 +26,7 @@ public static class NodeClientIds
         "rocketmq-links-",
         "rocketmq-writes-",
         "backup-",
+        "standby-",
         "schema-reads-",
         "schema-calls-",
         "gateway-probe-",

@@ -270,6 +270,13 @@ public sealed class ControllerClient(
             controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.RestoreMetadata, request)
         );
 
+    /// <inheritdoc cref="ClusterController.AlterStandby"/>
+    public Task<RpcResult<EmptyMessage>> AlterStandbyAsync(AlterStandbyRequest request, MetadataImage image) =>
+        RunOnActiveControllerAsync(
+            local => local.RunAsync((machine, _) => machine.AlterStandby(request)),
+            controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.AlterStandby, request)
+        );
+
     public Task<ControllerRegistrationResponse> RegisterControllerAsync(ControllerRegistrationRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.RegisterController(request));
 

@@ -30,6 +30,9 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
     /// <summary>The controller client that allocates producer id blocks; null until this broker is registered.</summary>
     public ControllerClient? Controller { get; set; }
 
+    /// <summary>Whether this process has handed out an id.</summary>
+    public bool HasAssigned { get; private set; }
+
     /// <summary>Returns a producer id that was never used; null if the pool is empty and no controller responds.</summary>
     public async ValueTask<long?> TryNextAsync()
     {
@@ -42,6 +45,7 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
 
         if (_ids.Count < ReserveCount)
             _wakes.Set();
+        HasAssigned = true;
         return id;
     }
 

@@ -21,7 +21,7 @@ public sealed class DeletedLogs
     /// <summary>Records a closed replica, unless consumers may have read beyond its end or could not read it at all.</summary>
     internal void Add(Partition partition, NodeId self, long wallClockMs)
     {
-        if (partition.Settings.IsRestoring || !partition.Leadership.InSyncReplicas.Contains(self))
+        if (partition.Settings.IsHidden || !partition.Leadership.InSyncReplicas.Contains(self))
             return;
         _logs.Enqueue(
             new()

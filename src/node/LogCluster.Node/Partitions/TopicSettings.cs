@@ -37,6 +37,8 @@ public static class TopicSettings
         // Kafka may have created the topic with compaction, but our records in it have no keys.
         var listsSegments = system == SystemTopic.RemoteLogMetadata;
         var isRestored = topic.RestoreSource is { Length: > 0 };
+        // The log start offset of a copy follows the sync point.
+        var isCopy = image.IsStandbyCopy(named.Name);
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -45,8 +47,8 @@ public static class TopicSettings
             SegmentJitterMs = topic.SegmentJitterMs,
             IndexBytesMax = topic.SegmentIndexBytes,
             IndexIntervalBytes = topic.IndexIntervalBytes,
-            RetentionMs = isRestored ? -1 : topic.RetentionMs,
-            RetentionBytes = isRestored ? -1 : topic.RetentionBytes,
+            RetentionMs = isRestored || isCopy ? -1 : topic.RetentionMs,
+            RetentionBytes = isRestored || isCopy ? -1 : topic.RetentionBytes,
             DeletesByRetention = exchange is null && system is not { IgnoresRetention: true } && topic.HasPolicy("delete"),
             Compacts = compacts && !listsSegments && !isRestored,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
@@ -81,7 +83,9 @@ public static class TopicSettings
         {
             Rule = ruleOf(named, topic, image.Owners),
             IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image) && BackupKeys.Selects(named.Name, node),
-            IsRestoring = topic.RestoreIncomplete,
+            IsHidden = image.IsHidden(named.Name),
+            IsFenced = image.IsFenced(named.Name),
+            Standby = isCopy ? ModeOfCopy(named.Name, image) : StandbyMode.None,
             SuspendsExpiry = isRestored,
             IsOfQueue = topic.AmqpQueueId is { Length: > 0 },
             Schemas = DemandOf(topic),
@@ -93,6 +97,11 @@ public static class TopicSettings
                 : ThrottledPartitions.All,
         };
     }
+
+    private static StandbyMode ModeOfCopy(string topic, MetadataImage image) =>
+        image.Standby.IsFollowing() && TopicCopy.CurrentOf(topic, image) is { Phase: CopyPhase.Following }
+            ? StandbyMode.Copying
+            : StandbyMode.Stopped;
 
     private static SchemaDemand? DemandOf(TopicConfigs topic) =>
         topic is { SchemaValidationKey: "none", SchemaValidationValue: "none" }

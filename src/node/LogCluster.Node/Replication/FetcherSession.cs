@@ -7,7 +7,7 @@ namespace LogCluster.Node.Replication;
 /// The follower's side of an incremental fetch session (KIP-227). It tracks the state sent to the leader, so requests contain only changes.
 /// A failed or rejected request is followed by a full fetch. Belongs to its fetcher.
 /// </summary>
-internal sealed class FetcherSession
+public sealed class FetcherSession
 {
     private const int FullEpoch = 0;
 

@@ -4,6 +4,7 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>A committed offset, as a backup saves and restores it.</summary>
 /// <param name="TopicId">Zero if it is not known.</param>
+/// <param name="Offset">In a restore, -1 deletes the committed offset.</param>
 public sealed record GroupPosition(string GroupId, TopicPartition Partition, Uuid TopicId, long Offset, string Metadata);
 
 /// <summary>Committed offsets from one partition of <c>__consumer_offsets</c>.</summary>

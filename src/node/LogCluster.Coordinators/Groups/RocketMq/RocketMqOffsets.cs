@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
 
@@ -115,7 +116,7 @@ internal static class RocketMqOffsets
     private static List<RocketMqGroup.Position> RestoredPositionsOf(string groupId, List<string> topics, GroupDecisionBuilder decision) =>
         [
             .. PositionsOf(decision.Table.Find(groupId)!.Offsets.All, decision)
-                .Where(position => topics.Contains(position.Topic) && decision.Image.IsRestoring(position.Topic)),
+                .Where(position => topics.Contains(position.Topic) && decision.Image.IsHidden(position.Topic)),
         ];
 
     private static CommittedOffset? Find(string groupId, RocketMqGroup.Position position, GroupDecisionBuilder decision) =>

@@ -1,0 +1,52 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// The value of <c>standby.copy</c>: which source topic a topic copies, and in which phase. It remains after a promotion, as the proof of
+/// common history that a failback requires. Immutable.
+/// </summary>
+/// <param name="Generation">The period of following in which the phase was set.</param>
+/// <param name="Detail">The reason why the topic is blocked, or the time of its deletion in milliseconds since 1970.</param>
+public sealed record TopicCopy(Uuid Generation, Uuid SourceId, CopyPhase Phase, string Detail = "")
+{
+    /// <summary>Reads the setting of a topic, from any generation; null if the topic was never a copy.</summary>
+    public static TopicCopy? Of(string topic, MetadataImage image) =>
+        TextOf(topic, image).Split('/', 4) is [var generation, var source, var phase, var detail]
+        && Uuid.TryParse(generation, out var generationId)
+        && Uuid.TryParse(source, out var sourceId)
+        && Enum.TryParse<CopyPhase>(phase, out var known)
+            ? new(generationId, sourceId, known, detail)
+            : null;
+
+    /// <summary>Reads the setting of the current generation; null for a former primary's topic that a failback has not changed.</summary>
+    public static TopicCopy? CurrentOf(string topic, MetadataImage image) =>
+        Of(topic, image) is { } copy && copy.Generation == image.Standby.Generation ? copy : null;
+
+    /// <summary>Returns the stored text; empty without one.</summary>
+    public static string TextOf(string topic, MetadataImage image) =>
+        image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(StandbyKeys.Copy, "");
+
+    public override string ToString() => $"{Generation}/{SourceId}/{Phase}/{Detail}";
+}
+
+/// <summary>
+/// The phases of a standby's topic. Only an operator's command leads to a phase that discards records.
+/// <code>
+/// Following --differs from the source--> Blocked --resync--> Truncating or Replacing --> Following
+/// Following --missing at the source--> Deleted --reappears--> Following, or Blocked with another topic id
+/// </code>
+/// </summary>
+public enum CopyPhase
+{
+    Following,
+    Blocked,
+    Deleted,
+
+    /// <summary>The logs are being truncated to the history that they share with the source.</summary>
+    Truncating,
+
+    /// <summary>The topic is about to be deleted, and copied in full.</summary>
+    Replacing,
+}
