@@ -66,7 +66,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
                 return await serve(request, context);
             }));
 
-    private void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
+    internal void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse> => table.Add(call, (request, context) => RunAsync<TResponse>(context, async () =>
             {
@@ -75,7 +75,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
                 return await step(request);
             }));
 
-    private void AddStepWithoutResult<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
+    internal void AddStepWithoutResult<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
         where TRequest : class, IMessage<TRequest> => AddStep(call, async request =>
         {
             await step(request);
@@ -83,7 +83,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         });
 
     /// <summary>Runs a handler once this broker's metadata is as new as the sender's, and converts expected failures to errors.</summary>
-    private async Task<RpcResult<TResponse>> RunAsync<TResponse>(RpcContext context, Func<Task<RpcResult<TResponse>>> handle)
+    internal async Task<RpcResult<TResponse>> RunAsync<TResponse>(RpcContext context, Func<Task<RpcResult<TResponse>>> handle)
         where TResponse : class
     {
         // Checksums and uploads must not block the event loop.

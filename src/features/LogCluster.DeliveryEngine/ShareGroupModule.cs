@@ -93,6 +93,8 @@ public sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePar
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         _leadership.Apply(image, touched);
+        if (image.Standby.Role != StandbyRole.None)
+            Engine.Partitions.CloseOutOfService();
         if (touched.Count > 0 && Engine.Coordinator.PartitionCount > 0)
             _starter.Wake();
     }

@@ -124,6 +124,8 @@ public sealed class QueueNode
         if (!ReferenceEquals(_acls, image.Acls))
             _frontend.Connections.All.ForEach(open => open.PostPermissionsChanged());
         _acls = image.Acls;
+        if (image.Standby.Role != StandbyRole.None && _frontend.Connections.All is [_, ..] connections && image.HasForeignQueues())
+            connections.ForEach(open => open.PostClose(ClientLogin.NotPrimary()));
         if (!_node.IsLive(_node.Self))
         {
             _frontend.Topology.OnFenced();
@@ -232,11 +234,12 @@ public sealed class QueueNode
     private async Task RepeatAsync(Func<Task<bool>> work)
     {
         var restEndMs = long.MinValue;
-        for ((object, object Brokers, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(MaintenanceIntervalMs))
+        for ((object, object Brokers, object, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(MaintenanceIntervalMs))
         {
-            (object, object Brokers, long, long) inputs = (
+            (object, object Brokers, object, long, long) inputs = (
                 _node.Image.Topics,
                 _node.Image.Brokers,
+                _node.Image.Standby,
                 _frontend.Topology.AppliedOffset,
                 _leaders.EndedCount
             );

@@ -31,7 +31,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (isNewCluster)
             plan.BrokerSettings.AddRange(saved.Where(setting => setting.Key != HostsKey));
         PlanVirtualHosts(isNewCluster);
-        PlanTopicDefaults(saved.ToImmutableSortedDictionary(one => one.Key, one => one.Value ?? "", StringComparer.Ordinal), isNewCluster);
+        PlanTopicDefaults(BrokerSettingsOf(Selection), isNewCluster);
         if (!Selection.IsWide)
         {
             PlanHostAccess();
@@ -49,24 +49,11 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     private void PlanTopicDefaults(ImmutableSortedDictionary<string, string> saved, bool isNewCluster)
     {
         var none = TopicConfigs.NoOverrides;
-        var source = new TopicConfigs(NodeConfig.Defaults.WithDynamic(none, saved), none);
         var target = new TopicConfigs(
             isNewCluster ? node.Config.WithDynamic(none, image.ConfigsOf(ConfigResource.AllBrokers).SetItems(saved)) : node.Config,
             none
         );
-        // The minimum ISR size depends on the size of this cluster.
-        var defaults = ConfigTable
-            .Of(ConfigScope.Topic)
-            .Where(key => key.Name != "min.insync.replicas" && key.Synonyms.Any(saved.ContainsKey))
-            .Select(key => (key.Name, Value: source.Text(key.Name)!))
-            .UnionBy(
-                plan.Point.TopicDefaults.Where(one => SavedMetadata.RetentionKeys.Contains(one.Name, StringComparer.Ordinal))
-                    .Select(one => (one.Name, one.Value)),
-                one => one.Name,
-                StringComparer.Ordinal
-            )
-            .Where(one => one.Value != target.Text(one.Name) && !RetainsLess(one.Name, one.Value, target))
-            .ToList();
+        var defaults = FindTopicDefaults(Selection, target);
         var applied = new SortedSet<string>(StringComparer.Ordinal);
         foreach (var topic in plan.Topics)
         {
@@ -89,6 +76,32 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             plan.Report.Notes.Add($"The cluster is in use, so these broker settings are not restored: {string.Join(", ", differing)}.");
     }
 
+    /// <summary>Returns the saved broker defaults of topic settings that differ from those of the target cluster.</summary>
+    public static List<(string Name, string Value)> FindTopicDefaults(Selection selection, TopicConfigs target)
+    {
+        var (none, saved) = (TopicConfigs.NoOverrides, BrokerSettingsOf(selection));
+        var source = new TopicConfigs(NodeConfig.Defaults.WithDynamic(none, saved), none);
+        // The minimum ISR size depends on the size of this cluster.
+        return ConfigTable
+            .Of(ConfigScope.Topic)
+            .Where(key => key.Name != "min.insync.replicas" && key.Synonyms.Any(saved.ContainsKey))
+            .Select(key => (key.Name, Value: source.Text(key.Name)!))
+            .UnionBy(
+                selection
+                    .Point.TopicDefaults.Where(one => SavedMetadata.RetentionKeys.Contains(one.Name, StringComparer.Ordinal))
+                    .Select(one => (one.Name, one.Value)),
+                one => one.Name,
+                StringComparer.Ordinal
+            )
+            .Where(one => one.Value != target.Text(one.Name) && !RetainsLess(one.Name, one.Value, target))
+            .ToList();
+    }
+
+    private static ImmutableSortedDictionary<string, string> BrokerSettingsOf(Selection selection) =>
+        selection
+            .Settings[ConfigResource.AllBrokers]
+            .ToImmutableSortedDictionary(one => one.Name, one => one.Value ?? "", StringComparer.Ordinal);
+
     /// <summary>Returns whether a saved limit would delete records sooner than the current one. A negative limit is unlimited.</summary>
     private static bool RetainsLess(string key, string saved, TopicConfigs target) =>
         SavedMetadata.RetentionKeys.Contains(key, StringComparer.Ordinal)
@@ -96,7 +109,8 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         && limit >= 0
         && (target.Long(key) < 0 || limit < target.Long(key));
 
-    private void PlanVirtualHosts(bool isNewCluster)
+    /// <summary>Plans the broker settings that add the missing virtual hosts.</summary>
+    public void PlanVirtualHosts(bool isNewCluster)
     {
         if (plan.Contents.VirtualHosts.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal).ToList() is not [_, ..] missing)
             return;

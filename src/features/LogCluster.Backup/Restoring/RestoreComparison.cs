@@ -61,7 +61,7 @@ internal sealed class RestoreComparison(
         return
         [
             .. from topic in plan.Topics
-            where topic.IsPending && image.IsRestoring(topic.Name)
+            where topic.IsPending && image.IsHidden(topic.Name)
             let wrong = topic.Positions.Find(one => OffsetOf(one, topic) != one.Offset)
                 ?? plan.Contents.PositionsOf(topic.Saved).FirstOrDefault(one => OffsetOf(one, topic) > one.Offset)
             where wrong is not null
@@ -112,7 +112,7 @@ internal sealed class RestoreComparison(
 
     /// <summary>Returns whether a topic was restored from this restore point, and its retention is still paused.</summary>
     private bool IsFresh(SavedTopic saved, string name) =>
-        image.RestoreSourceOf(name) == RestorePointSelector.SourceOf(plan.Archive, plan.Point, saved);
+        plan.Backup is null || image.RestoreSourceOf(name) == RestorePointSelector.SourceOf(plan.Archive, plan.Point, saved);
 
     private void Report(bool isRequired, params IEnumerable<string> sentences)
     {
@@ -124,7 +124,7 @@ internal sealed class RestoreComparison(
 
     private void CompareTopic(SavedTopic saved, string name)
     {
-        var isPresent = RestoreOrigin.IsPresent(name, saved.Id, image) && !image.IsRestoring(name);
+        var isPresent = RestoreOrigin.IsPresent(name, saved.Id, image) && !image.IsHidden(name);
         // The schemas are merged into an existing registry topic.
         if (!isPresent && name == RegistryCall.Topic && image.FindTopic(name) is not null)
             return;
@@ -189,7 +189,7 @@ internal sealed class RestoreComparison(
             return;
         }
 
-        var isFresh = image.RestoreSourceOf(queue.Record.Topic) is not null;
+        var isFresh = plan.Backup is null || image.RestoreSourceOf(queue.Record.Topic) is not null;
         CompareSettings(Contents.GroupSettingsOf(saved), new(ConfigResource.GroupType, queue.Record.Resource), isFresh);
         if (!Contents.SharesOf(saved).All(share => HasState(share, queue.Record.Resource, queue.Record.TopicId)))
             Report(isFresh, $"The {queue} lacks its saved acknowledgements.");
@@ -208,7 +208,7 @@ internal sealed class RestoreComparison(
             .All(name =>
                 RestoreOrigin.Of(name, image) is { HasGaps: false } origin
                 && origin.TopicId == _saved.GetValueOrDefault(name)?.Id
-                && !image.IsRestoring(name)
+                && !image.IsHidden(name)
             );
 
     /// <summary>

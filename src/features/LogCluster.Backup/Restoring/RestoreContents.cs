@@ -104,12 +104,14 @@ internal sealed class RestoreContents
     public IEnumerable<ConfigRecord> SettingsOf(SavedTopic topic, bool hasTiering) =>
         from setting in _selection.Settings[ConfigResource.Topic(topic.Name)]
         where !setting.Name.EndsWith(".throttled.replicas", StringComparison.Ordinal)
-        where hasTiering || !TieringPrefixes.Any(prefix => setting.Name.StartsWith(prefix, StringComparison.Ordinal))
+        where hasTiering || !IsOfTiering(setting.Name)
         // A copy of a retry or dead-letter topic under an ordinary name is an ordinary topic.
         where
             setting.Name != RocketMqTopics.ManagedKey
             || RocketMqTopics.OwnerOf(NameOf(topic))?.Type == RocketMqTopics.OwnerOf(topic.Name)?.Type
         select setting;
+
+    public static bool IsOfTiering(string key) => TieringPrefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal));
 
     public IEnumerable<SavedPosition> PositionsOf(SavedTopic topic) => _positions[topic.Name].Where(position => Fits(position, topic));
 

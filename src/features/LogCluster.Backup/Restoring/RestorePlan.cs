@@ -4,10 +4,11 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>The plan of one restore. Its report serves as the preview before execution, and tracks progress during execution.</summary>
+/// <param name="Backup">The source of the records; null for a standby's promotion, whose records are already present.</param>
 internal sealed record RestorePlan(
     RestoreRequest Request,
     string Address,
-    BackupArchive Archive,
+    BackupArchive? Backup,
     Selection Selection,
     BackupResponse.RestoreReport Report
 )
@@ -39,6 +40,8 @@ internal sealed record RestorePlan(
 
     /// <summary>The schemas to restore; null if the registry already contains them all.</summary>
     public SchemaRestore? Schemas { get; set; }
+
+    public BackupArchive Archive => Backup ?? throw new InvalidOperationException("A promotion has no backup.");
 
     public RestorePoint Point => Selection.Point;
 

@@ -51,6 +51,13 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         return plan;
     }
 
+    /// <summary>Returns the saved replication factor, raised to this cluster's default and limited by its size.</summary>
+    public static short ReplicationFactorOf(SavedTopic topic, bool isOfQueue, MetadataImage image, NodeConfig config)
+    {
+        var usual = isOfQueue ? QueueResources.ReplicationFactorIn(image, config) : config.DefaultReplicationFactor;
+        return (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
+    }
+
     private void Authenticate()
     {
         plan.Key = Request.Key.Length > 0 ? Request.Key : node.Config.BackupKey ?? "";
@@ -188,11 +195,10 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         item.Partitions += topic.Partitions.Count;
         item.Offsets += topic.Partitions.Sum(one => one.EndOffset - one.StartOffset);
         item.SizeBytes += topic.Partitions.Sum(one => one.SizeBytes);
-        var usual = queueId is null ? node.Config.DefaultReplicationFactor : QueueResources.ReplicationFactorIn(image, node.Config);
         item.ReplicationFactor =
             Request.ReplicationFactor > 0
                 ? Request.ReplicationFactor
-                : (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
+                : ReplicationFactorOf(topic, isOfQueue: queueId is not null, image, node.Config);
         if (item.State != RestoreState.Pending || StateOf(topic, name) != RestoreState.Pending)
             return null;
         var hasTiering = BucketSettings.IsServed(node.Config);

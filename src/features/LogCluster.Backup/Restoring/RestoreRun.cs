@@ -46,9 +46,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             throw new InvalidDataException($"{RegistryCall.Topic} was not created");
         FailQueuesWithoutTopics();
         await retries.RunAsync(SuspendExpiryAsync);
-        await WriteMetadataAsync();
-        await WritePositionsAsync();
-        await WriteSharesAsync();
+        await WriteStateAsync();
         // A damaged queue gets its bindings too, so that dead letters wait for it.
         await ForEachAsync(
             Queues.Where(queue => queue is { Topic: not null, Target.Copy: null }),
@@ -69,10 +67,32 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await retries.RunAsync(() => RestoreComparison.RunAsync(node, steps, plan));
     }
 
-    private async Task PrepareClusterAsync()
+    /// <summary>Runs phases 2 and 4 for a standby's promotion, whose hidden topics are already filled.</summary>
+    public async Task RestoreStateAsync()
+    {
+        await ConfigureBrokersAsync();
+        await WriteStateAsync();
+        await ForEachAsync(Queues, queue => queue.Item, _topology.DeclareAsync);
+        await _topology.ConnectAsync();
+        await retries.RunAsync(CheckOffsetsAsync);
+    }
+
+    private async Task WriteStateAsync()
+    {
+        await WriteMetadataAsync();
+        await WritePositionsAsync();
+        await WriteSharesAsync();
+    }
+
+    private async Task ConfigureBrokersAsync()
     {
         if (node.UnlessOmitted(RestorePart.BrokerSettings, plan.BrokerSettings).Any())
             await retries.RunAsync(() => node.ConfigureAsync([ConfigResource.AllBrokers], plan.BrokerSettings));
+    }
+
+    private async Task PrepareClusterAsync()
+    {
+        await ConfigureBrokersAsync();
         // Producers of the source may still run, and reach this cluster under the same address.
         var unused = new SkipProducerIdsRequest { FirstIdMin = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
         if (plan.Archive.Id != node.BackupId)

@@ -39,7 +39,7 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
         try
         {
             await LoadAsync(node, plan, topic, schemas);
-            var reservedId = schemas.HighestId is > 0 and < int.MaxValue - (2 * IdGap) and var id ? id + IdGap : 0;
+            var reservedId = ReservedIdOf(schemas);
             if (restored is not null)
             {
                 plan.ReservedSchemaId = reservedId;
@@ -78,6 +78,10 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
             await steps.SendAsync(StepSender.LeaderOf(topic, 0), RpcCalls.RestoreSchemas, request);
         }
     }
+
+    /// <summary>Returns the id above which new schemas are safe from those that the source has registered since; 0 for none.</summary>
+    public static int ReservedIdOf(SavedSchemas schemas) =>
+        schemas.HighestId is > 0 and < int.MaxValue - (2 * IdGap) and var id ? id + IdGap : 0;
 
     private static async Task LoadAsync(BackupContext node, RestorePlan plan, RestorePoint.SavedTopic topic, SavedSchemas schemas)
     {

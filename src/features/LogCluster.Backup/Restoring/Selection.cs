@@ -16,9 +16,11 @@ internal sealed class Selection
     private readonly RestoreRequest _request;
 
     public Selection(RestoreRequest request, StoredPoint stored)
+        : this(request, stored.Point) => Stored = stored;
+
+    public Selection(RestoreRequest request, RestorePoint point)
     {
-        var point = stored.Point;
-        (_request, Stored, Definitions, Metadata) = (request, stored, Definitions.Of(point), SavedMetadata.RecordsOf(point));
+        (_request, Point, Definitions, Metadata) = (request, point, Definitions.Of(point), SavedMetadata.RecordsOf(point));
         Settings = Metadata.OfType<ConfigRecord>().ToLookup(setting => new ConfigResource(setting.ResourceType, setting.ResourceName));
         var (ids, names) = (
             point.Topics.Select(topic => topic.Id).ToHashSet(),
@@ -41,9 +43,10 @@ internal sealed class Selection
         );
     }
 
-    public StoredPoint Stored { get; }
+    /// <summary>The restore point with its name and signature. A standby's sync point has neither.</summary>
+    public StoredPoint Stored => field ?? throw new InvalidOperationException("A sync point is not stored in a repository.");
 
-    public RestorePoint Point => Stored.Point;
+    public RestorePoint Point { get; }
 
     public Definitions Definitions { get; }
 

@@ -1,4 +1,5 @@
 using LogCluster.Backup.Runtime;
+using LogCluster.Metadata.Controllers;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Restoring;
@@ -98,9 +99,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             topology
                 .Queues.Where(new AmqpPolicy(policy).Claims)
                 .FirstOrDefault(queue =>
-                    !queue.IsInMemory
-                    && !node.Image.IsRestoring(queue.Record.Topic)
-                    && !plan.Queues.Exists(one => one.Target.Id == queue.Id)
+                    !queue.IsInMemory && !node.Image.IsHidden(queue.Record.Topic) && !plan.Queues.Exists(one => one.Target.Id == queue.Id)
                 )
             is not { } running
         )

@@ -37,6 +37,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
     private readonly NodeConfig _config = node.Config;
     private bool _hasProgress;
 
+    /// <summary>Selects the topics of a standby's sync point; null for a backup.</summary>
+    public Func<string, bool>? StandbySelection { get; init; }
+
     /// <summary>Captures a restore point and its matching metadata image. New records are uploaded and added later.</summary>
     public async Task<(RestorePoint Point, MetadataImage Image)> TakeAsync()
     {
@@ -96,9 +99,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
             if (!pauses)
                 unmarked = ByTopic(await AwaitMarkersAsync(second));
             FollowTopics(second);
-            // A topic whose restore has just ended has progress that step 1 has not read.
+            // A topic whose restore or promotion has just ended has progress that step 1 has not read.
             _point.Topics.RemoveAll(topic =>
-                second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
+                first.IsHidden(topic.Name) || (second.RestoreSourceOf(topic.Name) is not null && first.FindTopic(topic.Id) is null)
             );
             await MarkAsync(second, RpcCalls.CaptureEndOffsets);
         }
@@ -173,7 +176,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         var known = _point.Topics.ToDictionary(topic => topic.Id);
         var selected = image
             .Topics.Values.Where(topic => BackupKeys.Covers(topic, image))
-            .ToLookup(topic => BackupKeys.Selects(topic.Name, _config));
+            .ToLookup(topic => StandbySelection?.Invoke(topic.Name) ?? BackupKeys.Selects(topic.Name, _config));
         (_point.Topics, _point.ExcludedCount) = ([], selected[false].Count());
         foreach (var topic in selected[true])
         {
@@ -230,7 +233,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
                 {
                     Problem = $"{topic.Name}-{topic.Partitions[0].Index} has no leader",
                 })
-                : (await steps.SendAsync(leader, call, new() { Topics = topics })).Topics;
+                : (await steps.SendAsync(leader, call, new() { Topics = topics, IsForStandby = StandbySelection is not null })).Topics;
         }
         catch (IOException e)
         {

@@ -14,14 +14,15 @@ internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId,
     private const string GapsFlag = "gaps";
     private const string DelayGapsFlag = "delay-gaps";
 
-    /// <summary>Returns the origin of a topic; null if it was not restored.</summary>
+    /// <summary>Returns the origin of a topic; null unless a restore or a standby has created it.</summary>
     public static RestoreOrigin? Of(string topic, MetadataImage image) =>
         (image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(BackupKeys.OriginKey) ?? image.RestoreSourceOf(topic))?.Split('/')
             is [var backup, var time, var saved, .. var flags]
         && long.TryParse(time, CultureInfo.InvariantCulture, out var timeMs)
         && Uuid.TryParse(saved, out var id)
             ? new(backup, timeMs, id, flags.Contains(GapsFlag), flags.Contains(DelayGapsFlag))
-            : null;
+        : TopicCopy.Of(topic, image) is { } copy ? new(BackupId: "", TimeMs: long.MaxValue, copy.SourceId)
+        : null;
 
     /// <summary>Returns the origins of the topics whose restore is incomplete.</summary>
     public static IEnumerable<RestoreOrigin> OfIncomplete(MetadataImage image) =>

@@ -42,7 +42,8 @@ internal sealed class SavedMetadata(BackupContext node)
     public static List<ReadOnlyMemory<byte>> Encode(IEnumerable<IMetadataRecord> records) =>
         [.. records.Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record))];
 
-    public void AddTo(RestorePoint point, MetadataImage image)
+    /// <summary>Adds everything except the credentials to a restore point.</summary>
+    public void AddPlainTo(RestorePoint point, MetadataImage image)
     {
         point.NextProducerId = image.NextProducerId;
         point.Metadata = Encode(MetadataImageRecords.Of(image).Where(IsSaved));
@@ -53,6 +54,11 @@ internal sealed class SavedMetadata(BackupContext node)
         [
             .. RetentionKeys.Select(name => new RestorePoint.TopicDefault { Name = name, Value = defaults.Text(name)! }),
         ];
+    }
+
+    public void AddTo(RestorePoint point, MetadataImage image)
+    {
+        AddPlainTo(point, image);
         if (point.UserCount == 0 || node.Config.BackupKey is not { Length: > 0 } key)
             return;
         if (!ReferenceEquals(_sealed.Users, image.Credentials.Users) || _sealed.Key != key)
@@ -70,16 +76,13 @@ internal sealed class SavedMetadata(BackupContext node)
     private static bool IsSaved(IMetadataRecord record) =>
         record switch
         {
-            ConfigRecord { ResourceType: ConfigResource.TopicType or ConfigResource.GroupType } own => !BackupKeys.OfRestore.Contains(
-                own.Name,
-                StringComparer.Ordinal
-            ),
+            ConfigRecord { ResourceType: ConfigResource.TopicType or ConfigResource.GroupType } own => !BackupKeys.IsLocal(own.Name),
             ConfigRecord { ResourceType: ConfigResource.BrokerType, ResourceName: "", Name: var key } => ConfigTable.Find(
                 ConfigScope.Broker,
                 key
             )
                 is { IsSensitive: false }
-                && !BackupKeys.IsOfBackup(key)
+                && !BackupKeys.IsLocal(key)
                 && key is not (MetadataImageRecords.CopyIdKey or Rules.StoreIdSetting.Key),
             _ => record is AccessControlEntryRecord or ClientQuotaRecord or NoOpRecord,
         };

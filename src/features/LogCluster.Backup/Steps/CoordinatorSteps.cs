@@ -108,7 +108,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
     public async Task WritePositionsAsync(List<SavedPosition> positions)
     {
         var hidden = positions
-            .Where(one => node.Image.IsRestoring(one.Topic) && node.Image.FindTopic(one.TopicId) is not null)
+            .Where(one => node.Image.IsHidden(one.Topic) && node.Image.FindTopic(one.TopicId) is not null)
             .Select(one => new GroupPosition(
                 one.Group,
                 new(one.Topic, one.Partition),

@@ -50,6 +50,12 @@ internal sealed class LogMarks(BackupContext node)
             saved.CopiedOffset = Math.Max(saved.CopiedOffset, saved.StartOffset);
             (saved.StateOffset, saved.CompactedOffset, saved.LeaderEpoch) = (highWatermark, compactedOffset, led.Leadership.Epoch.Value);
             SetEnd(saved, led.Log, highWatermark);
+            if (request.IsForStandby)
+            {
+                saved.RemovalEndOffset = led.Log.Marks.Current.EndOffset;
+                return;
+            }
+
             led.Backup.CopiedOffset = Math.Min(led.Backup.CopiedOffset, saved.CopiedOffset);
             led.Backup.ReadOffset = saved.CopiedOffset;
         });

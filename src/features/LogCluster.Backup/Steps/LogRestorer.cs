@@ -252,7 +252,7 @@ internal sealed class LogRestorer
 
     private void CheckLeading()
     {
-        if (!_partition.Settings.IsRestoring || !_partition.Producing.CanAppendAs(_epoch))
+        if (!_partition.Settings.IsHidden || !_partition.Producing.CanAppendAs(_epoch))
             throw new IOException($"broker {_node.Self} does not lead {_partition.TopicPartition}");
     }
 

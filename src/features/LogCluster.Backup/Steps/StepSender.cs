@@ -18,6 +18,9 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
 
     private readonly List<(NodeId Broker, LeaderRouter Router)> _idle = [];
 
+    /// <summary>Whether steps fail on any broker but the coordinator. Any broker may take a standby's sync point.</summary>
+    public bool RequiresCoordinator { get; init; } = true;
+
     /// <summary>Sends a step to the group or share coordinator of a key.</summary>
     public Task SendAsync<TRequest>(SystemTopic coordinators, string key, RpcCall<TRequest, EmptyMessage> call, TRequest request)
         where TRequest : class, IMessage<TRequest>
@@ -127,7 +130,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
     {
-        if (!node.IsCoordinator)
+        if (RequiresCoordinator && !node.IsCoordinator)
             throw new IOException($"broker {node.Self} is no longer the backup coordinator");
         var result = await (broker == node.Self ? local.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request));
         if (result.IsSuccess)

@@ -86,7 +86,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
     {
         var running = _drivers.GetValueOrDefault(id);
         var led =
-            !_isStopped && placed?.Leader == self && partitions.Find(id.TopicId, id.Partition) is { Settings.IsRestoring: false } found
+            !_isStopped && placed?.Leader == self && partitions.Find(id.TopicId, id.Partition) is { Settings.IsInService: true } found
                 ? found
                 : null;
         if (running is not null && running.Partition == led && running.Epoch == placed!.LeaderEpoch)

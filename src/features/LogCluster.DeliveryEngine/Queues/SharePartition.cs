@@ -147,7 +147,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// </summary>
     public AsyncSignal Offers { get; }
 
-    public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
+    public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch) || !Source.Settings.IsInService;
 
     /// <summary>Whether to reload after closing. False if the state is missing or a later leader owns it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;

@@ -57,7 +57,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             if (
                 _isStopped
                 || partitions.Find(key.Partition.TopicId, key.Partition.Partition)
-                    is not { CanAppend: true, Settings.IsRestoring: false } partition
+                    is not { CanAppend: true, Settings.IsInService: true } partition
             )
                 return null;
             var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, services), partition, services);
@@ -70,6 +70,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             return queue;
         }
     }
+
+    /// <summary>Closes the share partitions whose topic has been fenced or hidden, so that none resumes with an outdated state.</summary>
+    public void CloseOutOfService() => All.FindAll(queue => !queue.Source.Settings.IsInService).ForEach(queue => queue.Close());
 
     public void Stop()
     {

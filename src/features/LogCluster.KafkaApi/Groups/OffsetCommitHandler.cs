@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
@@ -68,7 +69,7 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
     private async Task IgnoreStaleAsync(string groupId, OffsetCommitResponse rejected)
     {
         var isPaused = await groups.SummarizeAsync(groupId) is { IsHeld: true };
-        foreach (var topic in rejected.Topics.Where(topic => isPaused || metadata.Current.IsRestoring(topic.Name)))
+        foreach (var topic in rejected.Topics.Where(topic => isPaused || metadata.Current.IsHidden(topic.Name)))
             topic.Partitions.ForEach(partition => partition.ErrorCode = ErrorCode.None);
     }
 
@@ -83,7 +84,7 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
     {
         var image = metadata.Current;
         var topic = byId ? image.FindTopic(asked.TopicId) : image.FindTopic(asked.Name);
-        var isHidden = topic is not null && image.IsRestoring(topic.Name);
+        var isHidden = topic is not null && image.IsHidden(topic.Name);
         var unknownTopic = byId ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
         var existing = new List<OffsetCommitRequest.OffsetCommitRequestPartition>();
         foreach (var partition in asked.Partitions)

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
@@ -17,6 +18,7 @@ namespace LogCluster.KafkaApi.Groups;
 public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata, TimeProvider time)
     : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
 {
+    private const short UnstableVersion = 7;
     private const short SeveralGroupsVersion = 8;
     private const short TopicIdVersion = 10;
 
@@ -30,6 +32,8 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     private const int NotedGroupsMax = 1_000;
 
     private const long NoOffset = -1;
+
+    private static readonly Fault NotPromoted = new(ErrorCode.UnstableOffsetCommit, null);
 
     protected override Admission Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
 
@@ -100,7 +104,11 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         if (context.Access.CheckGroupDescription(request.GroupId) is { } fault)
             return new() { GroupId = request.GroupId, ErrorCode = fault.Code };
         var byId = context.Version >= TopicIdVersion;
-        var byDenial = request.Topics?.ToLookup(topic => context.Access.CheckOffsetFetch(topic.Name, byId, topic.TopicId));
+        var byDenial = request.Topics?.ToLookup(topic =>
+            context.Access.CheckOffsetFetch(topic.Name, byId, topic.TopicId) ?? CheckPromoted(topic, byId)
+        );
+        if (context.Version < UnstableVersion && byDenial?.Contains(NotPromoted) == true)
+            return new() { GroupId = request.GroupId, ErrorCode = ErrorCode.CoordinatorLoadInProgress };
         var group = await FetchAsync(request, byDenial?[null].ToList(), requireStable, byId);
         if (byDenial is null)
             group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));
@@ -155,6 +163,12 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
             );
         return group;
     }
+
+    /// <summary>Makes the consumers of a standby wait for the promotion. Without their offsets, they would reset to the end.</summary>
+    private Fault? CheckPromoted(OffsetFetchRequest.OffsetFetchRequestTopics topic, bool byId) =>
+        metadata.Current is var image && (byId ? image.FindTopic(topic.TopicId)?.Name : topic.Name) is { } name && image.IsStandbyCopy(name)
+            ? NotPromoted
+            : null;
 
     /// <summary>Drops the offsets of a deleted topic if a new topic has the same name.</summary>
     private void DropFormerTopics(OffsetFetchResponse.OffsetFetchResponseGroup group)

@@ -218,7 +218,7 @@ public sealed class OffsetForLeaderEpochHandler(PartitionFinder finder)
         result.ErrorCode =
             partition is null ? finder.WhyMissing(TopicKey.Named(topic), wanted.Partition)
             // A partly restored log would seem truncated.
-            : partition.Settings.IsRestoring && !isReplica ? ErrorCode.NotLeaderOrFollower
+            : partition.Settings.IsHidden && !isReplica ? ErrorCode.NotLeaderOrFollower
             : partition.Reading.CheckLeader(new LeaderEpoch(wanted.CurrentLeaderEpoch));
         if (result.ErrorCode != ErrorCode.None)
             return result;

@@ -61,7 +61,7 @@ public sealed class MetadataHandler(
             [
                 .. image
                     .Topics.Values.Where(topic =>
-                        !image.IsRestoring(topic.Name) && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
+                        !image.IsHidden(topic.Name) && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
                     )
                     .Select(topic => Describe(image, topic)),
             ]
@@ -93,6 +93,7 @@ public sealed class MetadataHandler(
             .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
             .Select(topic => topic.Name!)
             .Distinct(StringComparer.Ordinal)
+            .Where(name => StandbyTopics.FaultOfCreation(name, image) is null)
             .Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
             .ToList();
         if (missing.Count == 0)
@@ -120,10 +121,10 @@ public sealed class MetadataHandler(
         var byId = wanted.Name is null || !wanted.TopicId.IsZero;
         var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
         var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
-        if (topic is not null && denial is null && !image.IsRestoring(topic.Name))
+        if (topic is not null && denial is null && !image.IsHidden(topic.Name))
             return Describe(image, topic);
         if (topic is not null && denial is null && !byId)
-            return DescribeRestoring(image, topic);
+            return DescribeHidden(image, topic);
         var error =
             byId ? ErrorCode.UnknownTopicId
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
@@ -139,10 +140,10 @@ public sealed class MetadataHandler(
     }
 
     /// <summary>
-    /// Describes a topic that is being restored as having no leaders. After an error for the whole topic, librdkafka postpones its next
+    /// Describes a hidden topic as having no leaders. After an error for the whole topic, librdkafka postpones its next
     /// JoinGroup request, and so stops consuming its other topics.
     /// </summary>
-    private static MetadataResponse.MetadataResponseTopic DescribeRestoring(MetadataImage image, TopicImage topic)
+    private static MetadataResponse.MetadataResponseTopic DescribeHidden(MetadataImage image, TopicImage topic)
     {
         var described = Describe(image, topic);
         foreach (var partition in described.Partitions)

@@ -89,7 +89,7 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
             context.Version >= TopicIdVersion && id.Topic.Length == 0 ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
 
         bool Exists(TopicPartition id) =>
-            image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true && !image.IsRestoring(id.Topic);
+            image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true && !image.IsHidden(id.Topic);
     }
 
     private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)

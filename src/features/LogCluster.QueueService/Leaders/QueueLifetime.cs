@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Runtime;
@@ -75,7 +76,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
         removal.IfUnused = ConfiguredExpiresMs is null && queue.Record.Copy is null;
         var mayExpire = removal.IfUnused
             ? AutoCreatedQueues.IsOrphaned(queue, services.Topology.FindQueue) && IsEmpty
-            : !Node.Image.IsRestoring(queue.Record.Topic);
+            : !Node.Image.IsHidden(queue.Record.Topic);
         if (mayExpire)
             return LacksDelayedMessages() ? removal : null;
         OnUsed();

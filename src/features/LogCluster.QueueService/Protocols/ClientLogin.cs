@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
@@ -130,8 +131,14 @@ public sealed class ClientLogin
         await new VirtualHostPermissions(frontend, Connection.Caller).RequireToOpenAsync(virtualHost, Connection.Closing);
         if (!_node.Config.AmqpVirtualHosts.Contains(virtualHost, StringComparer.Ordinal))
             throw new AmqpException(ReplyCode.NotAllowed, $"vhost {virtualHost} not found in amqp.virtual.hosts");
+        if (_node.Image.HasForeignQueues())
+            throw NotPrimary();
         Entered = (frontend, virtualHost);
     }
+
+    /// <summary>The error of a standby or fenced cluster. Clients reconnect after it.</summary>
+    internal static AmqpException NotPrimary() =>
+        new(ReplyCode.ConnectionForced, "this cluster is a standby or is fenced; connect to the primary cluster");
 
     internal static string ClusterNameOf(AmqpContext node) =>
         node.Image.Acls.Catalog.Find(ClusterNameKey) is { Values: [var json] }

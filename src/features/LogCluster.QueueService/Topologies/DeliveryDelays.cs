@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -41,7 +42,7 @@ internal static class DeliveryDelays
     public static bool LeavesToCopy(AmqpQueue target, long dueMs, List<AmqpQueue> copies, MetadataImage image) =>
         copies.Where(copy => IsCopyFor(copy.Record, target.Record)).Max(copy => copy.Record.Copy?.DueMsMax) is { } dueMsMax
             ? dueMs <= dueMsMax
-            : image.IsRestoring(target.Record.Topic);
+            : image.IsHidden(target.Record.Topic);
 
     /// <summary>Returns the delivery time of a wrapped message, or 0, and its deduplication key, which may be empty.</summary>
     public static (long DueMs, ReadOnlyMemory<byte> Id) InstructionsOf(AmqpMessage wrapped)

@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;
@@ -104,7 +105,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     {
         lock (sync)
         {
-            if (_isClosed || !queue.Exists || node.Image.IsRestoring(queue.Topic) || !TryUse(client, queue))
+            if (_isClosed || !queue.Exists || node.Image.IsHidden(queue.Topic) || !TryUse(client, queue))
                 return new();
             var position = queue.At(offset);
             if (_resets.GetValueOrDefault(queue.Key) is { IsFollowed: true } reset)

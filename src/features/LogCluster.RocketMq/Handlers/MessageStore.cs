@@ -1,4 +1,5 @@
 using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Metadata.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
@@ -41,7 +42,7 @@ internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, 
         var target = topics.TargetOf(topic.Name);
         if (target.Settings.Schemas is not null)
             throw RemotingException.Unsupported("delayed and transactional messages for a topic with schema validation");
-        if (node.Image.IsRestoring(topic.Name))
+        if (node.Image.IsHidden(topic.Name))
             throw new RemotingException(ResponseCode.Unavailable, $"The topic {Names.WireTopic(topic.Name)} is being restored.");
         if (target.FindRefusal(MessageRecords.ToRecord(message, [.. instructions, OriginHeader])) is { } refusal)
             throw new RemotingException(

@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Partitions;
@@ -23,7 +24,7 @@ internal sealed class OffsetHandler(
     public async Task<Command> QueryAsync(Request request)
     {
         var (group, queue) = (request.Group(GroupAccess.CheckGroupDescription), topics.QueueOf(request, AclOperation.Describe));
-        if (node.Image.IsRestoring(queue.Topic))
+        if (node.Image.IsHidden(queue.Topic))
             throw new RemotingException(ResponseCode.Unavailable, $"The topic {queue.Topic} is being restored.");
         if (groups.Find(group) is { } local)
         {

@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
@@ -51,7 +52,7 @@ internal sealed class PullHandler(
         var revision = group.Revision;
         var filter = FilterOf(request, group, queue, flags);
         request.Reserve(filter.Expression.Length * MessageFilter.BytesPerCharacter);
-        if (group.View?.IsPaused == true || !queue.Exists || node.Image.IsRestoring(queue.Topic))
+        if (group.View?.IsPaused == true || !queue.Exists || node.Image.IsHidden(queue.Topic))
         {
             await WaitUntilReadableAsync(request, queue, deadlineMs);
             return Respond(ResponseCode.NoNewMessage, offset);

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
@@ -23,7 +24,7 @@ internal sealed partial class SchemaCache(RegistryContext node)
     private (int Count, long FirstOffset) _skipped;
 
     // A partially restored log would reuse ids.
-    protected override Uuid? TopicId => node.Topic is { } topic && !node.TopicSettings.RestoreIncomplete ? topic.Id : null;
+    protected override Uuid? TopicId => node.Topic is { } topic && !node.Metadata.Current.IsHidden(topic.Name) ? topic.Id : null;
 
     protected override long TombstoneRetentionMs => node.TopicSettings.DeleteRetentionMs;
 
