@@ -33,6 +33,7 @@ public sealed class NodeModules
             new SchemaRegistryModule(),
             new TieringModule(),
             new BackupModule(),
+            new StandbyModule(),
         ]);
 
     /// <summary>Installs each module with its own host, and adds the resulting components to <paramref name="parts"/>.</summary>

@@ -7,6 +7,7 @@ using LogCluster.DeliveryEngine;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
@@ -22,8 +23,8 @@ internal sealed class BackupModule : INodeModule
         var service = new Lazy<BackupService>(() =>
             new(CreateContext(host, memory), services.Authorizer, services.BrokerCalls, () => host.OpenRouter("backup"))
         );
-        var backup = host.Parts.Add(new BackupPart(host.Node, service, host.Stopping));
-        new BackupHandlers(services.BrokerCalls, () => service.Value, () => backup.UsesThreadPool).Register();
+        var backup = host.Parts.Add(new BackupPart(host.Node, service, services.BrokerCalls, host.Stopping));
+        backup.Handlers.Register();
         host.AddControllerCall(RpcCalls.RestoreMetadata, (controller, request) =>
             controller.RestoreMetadataAsync(request, services.Metadata.Current)
         );
@@ -62,13 +63,17 @@ internal sealed class BackupModule : INodeModule
 /// Hosts a broker's backup and restore service. The service is built on first use, and runs no loop until backups are enabled. Thread-safe.
 /// Shutdown cancels transfers without waiting for them, because they cannot append to closed partitions.
 /// </summary>
-internal sealed class BackupPart(PartEnvironment node, Lazy<BackupService> backup, CancellationToken stopping) : INodePart
+internal sealed class BackupPart(PartEnvironment node, Lazy<BackupService> backup, RpcTable calls, CancellationToken stopping) : INodePart
 {
     private volatile bool _isStarted;
     private Task? _rounds;
 
     /// <summary>True if the node runs on the thread pool, rather than in the simulator or on a test scheduler.</summary>
     public bool UsesThreadPool { get; private set; }
+
+    public BackupService Service => backup.Value;
+
+    public BackupHandlers Handlers => new(calls, () => backup.Value, () => UsesThreadPool);
 
     public void Start(ControllerClient controller)
     {

@@ -11,6 +11,7 @@ using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.SchemaRegistry.Log;
+using LogCluster.Standby.Runtime;
 using LogCluster.StateMachines;
 using LogCluster.Tiering.Segments;
 
@@ -82,6 +83,9 @@ internal sealed record NodeProbe
     /// <summary>Injects bugs into backups.</summary>
     public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
 
+    /// <summary>Injects bugs into a standby and its source.</summary>
+    public StandbyFailpoints Standby { get; init; } = StandbyFailpoints.None;
+
     /// <summary>The values that modules look up by type.</summary>
-    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, RocketMq, Registry, Tiering, Backup];
+    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, RocketMq, Registry, Tiering, Backup, Standby];
 }

@@ -1,0 +1,149 @@
+using LogCluster.Rules;
+using LogCluster.Standby.Following;
+using LogCluster.Standby.Promoting;
+using LogCluster.Standby.Runtime;
+using LogCluster.Standby.Sources;
+using LogCluster.Standby.Steps;
+
+namespace LogCluster.Standby.Commands;
+
+/// <summary>
+/// Previews or executes one <c>logctl standby</c> command. A command only checks and records the operator's decision; the coordinator's
+/// loop carries it out. A rejected command throws <see cref="InvalidDataException"/>.
+/// </summary>
+internal sealed class OperatorCommand(StandbyContext node, StandbyState state, PointStore store, StandbyRequest request)
+{
+    public async Task<StandbyReport> RunAsync()
+    {
+        if ((node.Image.FindObstacle(ReleaseLevel.V012) ?? node.Image.FindKafkaBroker()) is { } obstacle)
+            throw new InvalidDataException(obstacle);
+        return (request.Command, state.Role) switch
+        {
+            // A retry, or a second command for the same promotion, only waits for it.
+            (StandbyCommand.Switchover or StandbyCommand.Failover, _) when state.Promotion?.RequestId == request.RequestId => new()
+            {
+                State = state,
+            },
+            (StandbyCommand.Switchover or StandbyCommand.Failover, StandbyRole.Promoting or StandbyRole.Verifying)
+            or (StandbyCommand.Switchover, StandbyRole.Switching) => new() { State = state },
+            (StandbyCommand.Start, StandbyRole.None or StandbyRole.Fenced or StandbyRole.Following or StandbyRole.Cancelling) =>
+                await new StartCommand(node, state, request).RunAsync(),
+            (StandbyCommand.Switchover, StandbyRole.Following) => await SwitchOverAsync(),
+            (StandbyCommand.Failover, _) when state.IsFollowing() => await FailOverAsync(),
+            (StandbyCommand.Resync, StandbyRole.Following) => await ResyncAsync(),
+            (StandbyCommand.Fence or StandbyCommand.Unfence, StandbyRole.None or StandbyRole.Fenced) => await FenceAsync(),
+            (StandbyCommand.Stop, StandbyRole.Following or StandbyRole.Cancelling) => await StopAsync(),
+            (StandbyCommand.Stop, StandbyRole.Promoting) when request.Force => await StopAsync(),
+            (_, StandbyRole.None or StandbyRole.Fenced) => throw new InvalidDataException("this cluster is not a standby"),
+            (_, StandbyRole.Following) => throw new InvalidDataException("this cluster is a standby, which already rejects writes"),
+            _ => throw new InvalidDataException("a switchover or failover is in progress; see logctl standby status"),
+        };
+    }
+
+    private async Task<StandbyReport> SwitchOverAsync()
+    {
+        if (state.IsKafka && !request.ProducersStopped)
+            throw new InvalidDataException("Apache Kafka cannot be fenced; stop all producers, and add --producers-stopped");
+        var (report, assessment) = await new Readiness(node, state, store).CheckAsync();
+        if (report.Problems.Concat(Promotion.Explain(assessment.Problems)).FirstOrDefault() is { } problem)
+            throw new InvalidDataException($"the standby is not ready. {problem} See logctl standby status");
+        using var client = new SourceClient(node, state);
+        await client.DescribeAsync(topics: []);
+        var next = node.NextOf(state, StandbyRole.Switching);
+        next.Promotion = new() { RequestId = request.RequestId, IsSwitchover = true };
+        return await CommitAsync(report, next);
+    }
+
+    private async Task<StandbyReport> FailOverAsync()
+    {
+        using var client = new SourceClient(node, state);
+        if (!request.Force && await new SourceCluster(node, client).IsWritableAsync())
+            throw new InvalidDataException(
+                "the source still responds, so both clusters would accept writes; use logctl standby switchover, or add --force"
+            );
+        var (report, assessment) = await new Readiness(node, state, store).CheckAsync();
+        if (!request.Force && assessment.Stored is null)
+            throw new InvalidDataException(
+                "the standby has no sync point; to show its topics without offsets, queues and users, add --force"
+            );
+        // Only the fetchers may know of a blocked topic yet, and the promotion stops them.
+        var blocked = assessment.Topics.Where(topic => topic.Status == CopyStatus.Blocked).Select(topic => (topic.Name, topic.Problem));
+        var next = node.NextOf(state, StandbyRole.Promoting);
+        next.Promotion = new() { RequestId = request.RequestId, Problems = Promotion.Extend([], Promotion.Explain(blocked)) };
+        return await CommitAsync(report, next);
+    }
+
+    private async Task<StandbyReport> ResyncAsync()
+    {
+        var (assessment, report) = (await Assessment.TakeAsync(node, state, store), new StandbyReport { State = state });
+        var topics = request.Topics.Distinct(StringComparer.Ordinal).Select(Find).ToList();
+        if (!request.Force && topics.Find(topic => topic.Status is not (CopyStatus.Blocked or CopyStatus.Deleted)) is { } healthy)
+            throw new InvalidDataException($"{healthy.Name} is not blocked; to copy it again nevertheless, add --force");
+        using var client = new SourceClient(node, state);
+        var point = new IndexedPoint(await new SourceCluster(node, client).TakePointAsync(new(), previous: null));
+        var plans = new List<RejoinPlan>();
+        foreach (var topic in topics)
+        {
+            var plan = await new RejoinPlanner(node, client, point).PlanAsync(topic.Image);
+            plans.Add(
+                plan is { DiscardedCount: 0, FullCopyReason: null }
+                    ? plan with
+                    {
+                        FullCopyReason = "its leader epochs show no difference",
+                        SavesRecords = false,
+                    }
+                    : plan
+            );
+            report.Topics.Add(StartCommand.Describe(plans[^1], point, report));
+        }
+
+        foreach (var plan in request.Execute ? plans : [])
+            await new TopicChanges(node, state, assessment.Image).MoveAsync(
+                plan.Topic.Name,
+                plan.FullCopyReason is null ? CopyPhase.Truncating : CopyPhase.Replacing
+            );
+        return report;
+
+        AssessedTopic Find(string name) =>
+            assessment.Topics.Find(topic => topic.Name == name)
+            ?? throw new InvalidDataException($"the standby has no topic {Excerpt.Of(name)}");
+    }
+
+    private Task<StandbyReport> FenceAsync()
+    {
+        var next = node.NextOf(state, StandbyRole.None);
+        next.Role = request.Command == StandbyCommand.Fence ? StandbyRole.Fenced : StandbyRole.None;
+        var report = ReportOn(next.Role == StandbyRole.Fenced ? next : state);
+        if (next.Role == StandbyRole.None && state.Role == StandbyRole.Fenced)
+            report.Notes.Add(
+                "Warning: if a standby of this cluster was promoted, both clusters then accept writes, and a failback discards those of one."
+            );
+        return CommitAsync(report, next);
+    }
+
+    private Task<StandbyReport> StopAsync()
+    {
+        var (report, next) = (ReportOn(state), node.NextOf(state, StandbyRole.None));
+        next.Promotion = null;
+        if (state.Role != StandbyRole.Following && !state.IsKafka)
+            report.Notes.Add("The source may still be fenced. Run there: logctl standby unfence --execute");
+        return CommitAsync(report, next);
+    }
+
+    private StandbyReport ReportOn(StandbyState selection) =>
+        new()
+        {
+            State = state,
+            Topics = node.SelectedBy(selection)
+                .ConvertAll(topic => new StandbyReport.StandbyTopic { Name = topic.Name, IsOfQueue = node.IsOfQueue(topic.Name) }),
+        };
+
+    private async Task<StandbyReport> CommitAsync(StandbyReport report, StandbyState next)
+    {
+        if (!request.Execute)
+            return report;
+        await node.ChangeAsync(state, next);
+        report.State = next;
+        return report;
+    }
+}

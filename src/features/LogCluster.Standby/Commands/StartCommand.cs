@@ -1,0 +1,235 @@
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Standby.Following;
+using LogCluster.Standby.Promoting;
+using LogCluster.Standby.Runtime;
+using LogCluster.Standby.Sources;
+using LogCluster.Standby.Steps;
+
+namespace LogCluster.Standby.Commands;
+
+/// <summary>
+/// Starts a standby or a failback, or changes the options of a running standby. It first takes a sync point and plans everything, so a
+/// mistake throws <see cref="InvalidDataException"/> and changes nothing. An instance serves one request.
+/// </summary>
+internal sealed class StartCommand(StandbyContext node, StandbyState state, StandbyRequest request)
+{
+    /// <summary>The distance between the producer ids of two clusters. A quorum recovery skips a hundredth of it.</summary>
+    private const long ProducerIdDistance = 100 * MetadataImageRecords.ProducerIdLeap;
+
+    private const int LagMsMin = 5_000;
+    private const int BytesPerSecondMin = 1_024;
+    private const int OptionsBytesMax = 8_192;
+
+    private readonly StandbyReport _report = new() { State = node.NextOf(state, state.IsFollowing() ? state.Role : StandbyRole.Following) };
+    private readonly SourceConfig? _config = request.Properties is null ? null : new() { Properties = request.Properties };
+
+    private StandbyState Next => _report.State;
+
+    /// <summary>Describes a planned failback or resync of one topic.</summary>
+    public static StandbyReport.StandbyTopic Describe(RejoinPlan plan, IndexedPoint point, StandbyReport report)
+    {
+        var isFull = plan.FullCopyReason is not null;
+        var described = Describe(point.Find(plan.Topic.Name) ?? new() { Name = plan.Topic.Name }, point, isFull ? [] : plan.CommonOffsets);
+        described.CommonOffsets = isFull ? 0 : plan.Logs.Sum(log => plan.CommonOffsets[log.Partition] - log.StartOffset);
+        (described.DiscardedOffsets, described.Problem) = (plan.DiscardedCount, plan.FullCopyReason ?? "");
+        if (!plan.SavesRecords || plan.DiscardsRemoteRecords)
+            report.Notes.Add(
+                $"Warning: the discarded records of {plan.Topic.Name} are not saved{(plan.SavesRecords ? " from tiered storage" : "")}."
+            );
+        return described;
+    }
+
+    public async Task<StandbyReport> RunAsync()
+    {
+        ApplyOptions();
+        using var client = new SourceClient(node, Next, _config);
+        var source = new SourceCluster(node, client);
+        await IdentifyAsync(source);
+        var point = new IndexedPoint(await source.TakePointAsync(new(), previous: null));
+        await source.RequireAccessAsync(point.Sync);
+        var adopted = node.SelectedBy(Next).FindAll(topic => !node.Image.IsStandbyCopy(topic.Name));
+        CheckTopics(point, adopted);
+        CheckUsers(point);
+        await PlanAsync(source, point, adopted);
+        var firstProducerId = state.IsFollowing()
+            ? null
+            : await PlanProducerIdsAsync(point.Sync.Point.NextProducerId, isFailback: adopted.Count > 0);
+        if (!request.Execute)
+            return _report;
+
+        if (firstProducerId is { } first && node.Failpoints.SkipsProducerIds)
+            await node.Backup.LiveBrokers.ForEachAsync(1, broker =>
+                node.Steps.SendAsync(broker, RpcCalls.SkipProducerIds, new() { FirstIdMin = first })
+            );
+        if (await node.PointsTopic.FindOrCreateAsync() is null)
+            throw new IOException(
+                $"{SystemTopic.SyncPoints.Name} cannot be created; it requires {SystemTopic.SyncPoints.ReplicationKey} live brokers"
+            );
+        await node.AlterAsync(
+            state,
+            new()
+            {
+                State = Next,
+                Config = _config,
+                AdoptedTopicIds = adopted.ConvertAll(topic => topic.Id),
+            }
+        );
+        return _report;
+    }
+
+    private static StandbyReport.StandbyTopic Describe(SavedTopic topic, IndexedPoint point, List<long> presentOffsets)
+    {
+        var missing = topic.Partitions.ConvertAll(saved =>
+            Math.Max(0, saved.EndOffset - Math.Max(saved.StartOffset, presentOffsets.ElementAtOrDefault(saved.Index)))
+        );
+        return new()
+        {
+            Name = topic.Name,
+            IsOfQueue = point.IsOfQueue(topic.Name),
+            Status = CopyStatus.Copying,
+            LagOffsets = missing.Sum(),
+            RemainingBytes = missing.Zip(topic.Partitions, Readiness.SizeOf).Sum(),
+        };
+    }
+
+    private void ApplyOptions()
+    {
+        var stored = StandbyKeys.Decode<SourceConfig>(
+            node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config)
+        );
+        // Otherwise an administrator could have the stored password sent to any address.
+        if (request.Source != state.Source && _config is null && stored.Properties is not [])
+            throw new InvalidDataException("a new source address requires --source-config");
+        (Next.Source, Next.Include, Next.Exclude) = (request.Source, request.Include ?? state.Include, request.Exclude ?? state.Exclude);
+        Next.BytesPerSecond = request.BytesPerSecond < 0 ? state.BytesPerSecond : request.BytesPerSecond;
+        Next.LagMs = request.LagMs < 0 ? state.LagMs : request.LagMs;
+        if (Next.LagMs is < LagMsMin or > TimeSpan.MillisecondsPerDay || Next.BytesPerSecond < BytesPerSecondMin)
+            throw new InvalidDataException("--lag must be between 5s and 1d, and --throttle at least 1KB");
+        if (!state.IsFollowing())
+            (Next.Generation, Next.Promotion) = (node.Backup.NewId(), null);
+        if (VersionPrefix.Encode(Next).Length > OptionsBytesMax)
+            throw new InvalidDataException($"the addresses and patterns exceed {OptionsBytesMax} bytes; use wildcards");
+        if (_config is not null && StandbyKeys.Encode(_config).Length > short.MaxValue)
+            throw new InvalidDataException(
+                "the client properties exceed 24 KB; use a trust store with only the source's CA, or none for a public CA"
+            );
+    }
+
+    private async Task IdentifyAsync(SourceCluster source)
+    {
+        try
+        {
+            (Next.SourceClusterId, Next.IsKafka) = await source.IdentifyAsync();
+        }
+        catch (IOException e)
+        {
+            throw new InvalidDataException(
+                $"broker {node.Backup.Self} cannot use {request.Source}: {e.Message.TrimEnd('.')}; check the address and --source-config",
+                e
+            );
+        }
+
+        if (Next.SourceClusterId == node.Services.ClusterId)
+            throw new InvalidDataException(
+                $"{request.Source} has the id of this cluster; a standby must be another cluster, with its own cluster id"
+            );
+        var isWhole = Next is { IsKafka: false, Include: [], Exclude: [] };
+        Next.WithUsers = request.WithUsers < 0 ? (state.IsFollowing() ? state.WithUsers : isWhole) : request.WithUsers > 0;
+    }
+
+    private void CheckTopics(IndexedPoint point, List<TopicImage> adopted)
+    {
+        var image = node.Image;
+        var conflicts = adopted.FindAll(topic => point.Find(topic.Name) is not { } saved || !RejoinPlanner.AreRelated(topic, saved, image));
+        if (conflicts.Count > 0)
+            throw new InvalidDataException(
+                $"these topics exist in this cluster, but share no history with the source: {Excerpt.OfNames(conflicts.ConvertAll(topic => topic.Name))}; delete them or their queues, or use --exclude"
+            );
+        foreach (var topic in point.Topics.Where(topic => image.FindTopic(topic.Name) is null))
+        {
+            if (topic.Problem.Length > 0 && !request.Force)
+                throw new IOException($"{topic.Name} cannot be copied, because {topic.Problem}; fix that, or use --exclude or --force");
+            var settings = point.SettingsOf(topic, image, node.Backup.Config).Select(one => KeyValuePair.Create(one.Name, one.Value));
+            if (TopicConfigs.Validate(node.Backup.Config, settings) is { } fault)
+                throw new InvalidDataException($"the settings of {topic.Name} are invalid in this cluster: {fault}");
+        }
+
+        var tiered = point.Topics.FindAll(topic =>
+            TopicConfigs.TurnsTieringOn(point.Selection.Settings[ConfigResource.Topic(topic.Name)].Select(one => (one.Name, one.Value)))
+        );
+        if (tiered.Count > 0 && !BucketSettings.IsServed(node.Backup.Config))
+            _report.Notes.Add(
+                $"This cluster has no tiered storage, so all of {Excerpt.OfNames(tiered.ConvertAll(topic => topic.Name))} must fit on its disks."
+            );
+        if (point.Topics is [])
+            _report.Notes.Add("Warning: the source has no topic that the patterns select and that its user may describe.");
+        _report.Notes.AddRange(point.Sync.Notes);
+    }
+
+    private void CheckUsers(IndexedPoint point)
+    {
+        if (Next.WithUsers && node.Services.Authorizer.Policy is null && point.Selection.Metadata.OfType<AccessControlEntryRecord>().Any())
+            throw new InvalidDataException(
+                "the source has ACLs, which this cluster would ignore; set authorizer.class.name, or add --without-users"
+            );
+        if (new MetadataReplacement(node, Next, point.Sync, point.Selection).DescribeRemovals() is { } removals)
+            _report.Notes.Add($"{removals} To keep them, add --without-users.");
+    }
+
+    private async Task PlanAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
+    {
+        var planner = new RejoinPlanner(node, source.Client, point);
+        foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
+            _report.Topics.AddRange((await some.Select(planner.PlanAsync).InOrderAsync()).Select(plan => Describe(plan, point, _report)));
+        if (
+            state.Role != StandbyRole.Fenced
+            && !request.Force
+            && !Next.IsKafka
+            && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0)
+            && (await source.ReadStateAsync()).Role == StandbyRole.Fenced
+        )
+            throw new InvalidDataException(
+                "the source is fenced, so this cluster seems to be the primary; run the command in the other cluster, or add --force to discard the newer records"
+            );
+        _report.Topics.AddRange(
+            point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))
+        );
+        if (
+            state.Role != StandbyRole.None
+            && node.SelectedBy(state).Select(topic => topic.Name).Where(name => !Next.Selects(name)).ToList() is [_, ..] dropped
+        )
+            _report.Notes.Add(
+                $"Warning: the patterns no longer select {Excerpt.OfNames(dropped)}, which this cluster {(state.IsFollowing() ? "deletes" : "unfences")}."
+            );
+    }
+
+    /// <summary>
+    /// Returns the first producer id that this cluster may assign; null if its range is safe. A new standby moves above its source, whose
+    /// logs may have ids of all earlier clusters. The random part separates it from earlier standbys of that source.
+    /// </summary>
+    private async Task<long?> PlanProducerIdsAsync(long sourceId, bool isFailback)
+    {
+        var distance = node.Image.NextProducerId - sourceId;
+        if ((isFailback ? Math.Abs(distance) : distance) >= ProducerIdDistance / 2)
+            return null;
+        var brokers = await node
+            .Backup.LiveBrokers.Select(broker => node.Steps.SendAsync(broker, RpcCalls.DescribeStandbyLogs, new()))
+            .InOrderAsync();
+        if (brokers.Exists(broker => broker.HasProducers))
+        {
+            const string Remedy =
+                "restart its brokers and producers before a promotion, and use new transactional ids for the copied topics";
+            _report.Notes.Add(
+                request.Force
+                    ? $"Warning: this cluster has assigned producer ids; {Remedy}."
+                    : throw new InvalidDataException(
+                        $"this cluster has assigned producer ids that the source may use too; add --force, then {Remedy}"
+                    )
+            );
+        }
+
+        return sourceId + ProducerIdDistance + (node.Backup.NextRandom(10_000) * (ProducerIdDistance / 100_000));
+    }
+}

@@ -1,0 +1,221 @@
+using LogCluster.Networking;
+using LogCluster.Node.Replication;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Standby.Runtime;
+using LogCluster.Standby.Sources;
+using LogCluster.Storage.Checkpoints;
+
+namespace LogCluster.Standby.Copying;
+
+/// <summary>
+/// Copies partitions from one source broker, as a read_uncommitted consumer with a fetch session (KIP-227). Each fetch names the source
+/// leader epoch against which its log was validated. A failing partition does not delay the others. Any thread may set
+/// <see cref="Logs"/>.
+/// </summary>
+internal sealed class SourceFetcher(StandbyContext node, SourceClient source, PeerAddress broker, Pacer pacer, CancellationToken stop)
+{
+    /// <summary>A fetch collects records for this long, so a trickle of small batches costs the source few requests.</summary>
+    private const int WaitMs = 200;
+
+    private const int ThrottleMsMax = 30_000;
+
+    private readonly LogValidator _validator = new(node, source, broker);
+    private readonly FetcherSession _session = new();
+
+    /// <summary>The logs in the fetch session, with their fetch offsets.</summary>
+    private readonly Dictionary<TopicIdPartition, (CopiedLog Log, long Offset)> _fetched = [];
+
+    public List<CopiedLog> Logs
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    } = [];
+
+    private int FetchBytes => (int)Math.Min(Knob.Of(4 << 20), source.State.BytesPerSecond);
+
+    public async Task RunAsync()
+    {
+        while (!stop.IsCancellationRequested)
+        {
+            var logs = Logs;
+            try
+            {
+                await CopyAsync(logs);
+            }
+            catch (OperationCanceledException) when (stop.IsCancellationRequested)
+            {
+                return;
+            }
+            catch (Exception e) when (BackupContext.IsExpected(e))
+            {
+                _session.OnLost();
+                logs.ForEach(log => log.Fail(e.Message, node.MonotonicMs));
+            }
+        }
+    }
+
+    private async Task CopyAsync(List<CopiedLog> logs)
+    {
+        var startMs = node.MonotonicMs;
+        if (logs.FindAll(log => !log.Progress.IsValidated && log.RetryAtMs <= startMs) is [_, ..] unvalidated)
+            await _validator.ValidateAsync(unvalidated);
+        UpdateSession(logs.FindAll(log => log.Progress.IsValidated && log.Partition.HighWatermark.Current >= log.AwaitedOffset));
+        var (bytes, throttleMs) = _fetched.Count == 0 ? default : await FetchAsync();
+        if (source.State.IsKafka && throttleMs == 0)
+            await FindEmptyEndsAsync();
+        await pacer.PayAsync(bytes, stop);
+        await AwaitFollowersAsync();
+        var pauseMs = Math.Max(Math.Min(throttleMs, ThrottleMsMax), bytes > 0 ? 0 : startMs + (WaitMs / 2) - node.MonotonicMs);
+        if (pauseMs > 0)
+            await node.PauseAsync(pauseMs, stop);
+    }
+
+    private void UpdateSession(List<CopiedLog> ready)
+    {
+        var wanted = ready.ToHashSet();
+        foreach (var (id, _) in _fetched.Where(one => !wanted.Contains(one.Value.Log)).ToList())
+        {
+            _fetched.Remove(id);
+            _session.Forget(id);
+        }
+
+        foreach (var log in ready.Where(log => _fetched.GetValueOrDefault(log.Source.Id) != (log, log.Progress.NextOffset)))
+        {
+            _fetched[log.Source.Id] = (log, log.Progress.NextOffset);
+            _session.Set(
+                log.Source.Id,
+                new()
+                {
+                    Partition = log.Source.Id.Partition,
+                    CurrentLeaderEpoch = log.Source.Epoch,
+                    FetchOffset = log.Progress.NextOffset,
+                    PartitionMaxBytes = Math.Min(FetchBytes, log.Partition.Log.Config.SegmentBytes),
+                }
+            );
+            // Only a full response reports the high watermark of an idle partition.
+            if (log.Progress.SourceEndOffset < 0)
+                _session.OnLost();
+        }
+    }
+
+    private async Task<(long Bytes, int ThrottleMs)> FetchAsync()
+    {
+        var (isFull, requestedAtMs, bytes) = (_session.IsFull, node.Time.WallClockMs(), 0L);
+        var hasBacklog = _fetched.Values.Any(one =>
+            one.Log.Progress is { IsRestEmpty: false } known && known.SourceEndOffset != one.Offset
+        );
+        var request = new FetchRequest
+        {
+            MaxWaitMs = WaitMs,
+            MinBytes = hasBacklog ? 1 : FetchBytes / 4,
+            MaxBytes = FetchBytes,
+            WantsMarks = !source.State.IsKafka,
+        };
+        _session.Write(request);
+        using var response = await source.FetchAsync(broker, request);
+        if (response.Body.ErrorCode != ErrorCode.None)
+            _session.OnRejected(response.Body.ErrorCode);
+        else if (isFull)
+            _session.OnStarted(response.Body.SessionId);
+        foreach (var topic in response.Body.Responses)
+        {
+            foreach (var answer in topic.Partitions)
+            {
+                bytes += answer.Records.Memory.Length;
+                if (_fetched.TryGetValue(new(topic.TopicId, answer.PartitionIndex), out var one) && one.Log.Progress.IsValidated)
+                    Append(one.Log, answer, requestedAtMs);
+            }
+        }
+
+        return (bytes, response.Body.ThrottleTimeMs);
+    }
+
+    private void Append(CopiedLog log, FetchResponse.PartitionData answer, long requestedAtMs)
+    {
+        try
+        {
+            SourceClient.Check(answer.ErrorCode, "READ on the topic");
+            var (partition, offset) = (log.Partition, log.Progress.NextOffset);
+            var (batches, nextOffset) = SelectBatches(log, answer.Records.Memory);
+            if (!batches.IsEmpty && node.Backup.Partitions.Directories.Of(partition.Log).LacksHeadroom(batches.Length))
+                throw new IOException($"the disk of broker {node.Backup.Self} is nearly full");
+            var fetched = new FetchedPartition(offset, batches, answer.HighWatermark, answer.LogStartOffset, Diverging: null)
+            {
+                Mark = MarkFor(log, CompactionMark.FromWire(answer.MarkEndOffset, answer.MarkId)),
+                RequestedAtMs = requestedAtMs,
+            };
+            if (!partition.Standby.TryAppend(log.Epoch, fetched))
+            {
+                log.Block(
+                    $"the source has compacted partition {answer.PartitionIndex}, and may have removed tombstones that the copy lacks"
+                );
+                return;
+            }
+
+            if (partition.Log.LogEndOffset < nextOffset)
+                throw new IOException(
+                    $"the source has a corrupt batch at offset {partition.Log.LogEndOffset} of partition {answer.PartitionIndex}"
+                );
+            log.AwaitedOffset = offset;
+            if ((nextOffset, answer.HighWatermark) != (offset, log.Progress.SourceEndOffset))
+                log.OnCopied(nextOffset, answer.HighWatermark);
+        }
+        catch (Exception e) when (BackupContext.IsExpected(e))
+        {
+            log.Fail(e.Message, node.MonotonicMs);
+        }
+    }
+
+    /// <summary>Returns the whole batches up to the validated epoch. A deposed leader may send those of its successor.</summary>
+    private static (ReadOnlyMemory<byte> Batches, long NextOffset) SelectBatches(CopiedLog log, ReadOnlyMemory<byte> records)
+    {
+        var (length, nextOffset) = (0, log.Progress.NextOffset);
+        BatchReadStatus status;
+        while (
+            (status = RecordBatchView.TryRead(records.Span[length..], out var batch)) == BatchReadStatus.Complete
+            && batch.Header.LeaderEpoch.Value <= log.Source.Epoch
+        )
+            (length, nextOffset) = (length + batch.SizeBytes, batch.Header.NextOffset);
+        return length > 0 || status == BatchReadStatus.Incomplete
+            ? (records[..length], nextOffset)
+            : throw new IOException(
+                $"the batch at offset {nextOffset} of source partition {log.Source.Id.Partition} is corrupt, or has a format before Kafka 0.11"
+            );
+    }
+
+    /// <summary>
+    /// Lets an initial copy continue while the source compacts. A replica retains a tombstone for <c>delete.retention.ms</c> after it has
+    /// removed the key's older records, so a copy that began within that time has missed none that matters.
+    /// </summary>
+    private CompactionMark? MarkFor(CopiedLog log, CompactionMark? reported)
+    {
+        var local = log.Partition.Log;
+        if (local.View.IsEmpty)
+            log.FirstFetchMs = node.MonotonicMs;
+        var isRecent = node.MonotonicMs - log.FirstFetchMs < local.Config.DeleteRetentionMs / 2;
+        return reported is not null && local.Config.Compacts && isRecent && !local.View.IsEmpty ? local.Marks.Current : reported;
+    }
+
+    /// <summary>Detects compacted logs that end in a gap. Only a fetch of one partition tells a gap from a batch that did not fit.</summary>
+    private async Task FindEmptyEndsAsync()
+    {
+        var stalled = _fetched.Values.FirstOrDefault(one =>
+            one.Log is { Partition.Log.Config.Compacts: true, Progress: { IsRestEmpty: false } progress }
+            && progress.NextOffset == one.Offset
+            && progress.SourceEndOffset > one.Offset
+        );
+        if (stalled.Log is { } log && await _validator.ProbeAsync(log, stalled.Offset) is (null, var highWatermark))
+            log.OnCopied(stalled.Offset, highWatermark, isRestEmpty: true);
+    }
+
+    private async Task AwaitFollowersAsync()
+    {
+        var endMs = node.MonotonicMs + WaitMs;
+        foreach (var (log, _) in _fetched.Values.Where(one => one.Log.Partition.HighWatermark.Current < one.Log.AwaitedOffset))
+            await log.Partition.HighWatermark.WaitForAsync(
+                log.AwaitedOffset,
+                TimeSpan.FromMilliseconds(Math.Max(0, endMs - node.MonotonicMs))
+            );
+    }
+}

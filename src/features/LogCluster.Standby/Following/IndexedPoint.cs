@@ -1,0 +1,59 @@
+using LogCluster.Backup.Restoring;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Standby.Following;
+
+/// <summary>A sync point with its topics indexed by name, and its metadata decoded on first use.</summary>
+internal sealed class IndexedPoint(SyncPoint sync)
+{
+    private static readonly RestoreRequest Everything = new() { Scope = RestoreScope.All };
+
+    private readonly Dictionary<string, SavedTopic> _topics = sync.Point.Topics.ToDictionary(topic => topic.Name, StringComparer.Ordinal);
+    private List<(string Name, string Value)>? _defaults;
+
+    public SyncPoint Sync => sync;
+
+    public long TimeMs => sync.Point.TimeMs;
+
+    public List<SavedTopic> Topics => sync.Point.Topics;
+
+    public Selection Selection => field ??= new(Everything, sync.Point);
+
+    public SavedTopic? Find(string topic) => _topics.GetValueOrDefault(topic);
+
+    public bool IsOfQueue(string topic) => Selection.IsOfQueue(ConfigResource.Topic(topic));
+
+    /// <summary>Derives the local id of a source queue. It differs in each generation, so a former primary's queue cannot claim the copy.</summary>
+    public Uuid LocalIdOf(Uuid queueId) => new(queueId.High ^ sync.Generation.High, queueId.Low ^ sync.Generation.Low);
+
+    /// <summary>Returns the settings of a topic's copy: those that a restore would use, and those that are local to this cluster.</summary>
+    public List<ConfigRecord> SettingsOf(SavedTopic topic, MetadataImage image, NodeConfig config)
+    {
+        var resource = ConfigResource.Topic(topic.Name);
+        var saved = Selection.Settings[resource].ToList();
+        // Turning tiered storage off would delete remote records, which the source may still have on its disks.
+        var keepsTiering =
+            !BucketSettings.IsServed(config)
+            || (
+                TopicConfigs.IsTiered(image.ConfigsOf(resource)) && !TopicConfigs.TurnsTieringOn(saved.Select(one => (one.Name, one.Value)))
+            );
+        _defaults ??= ClusterPlanner.FindTopicDefaults(Selection, new(config, TopicConfigs.NoOverrides));
+        IEnumerable<ConfigRecord> all =
+        [
+            resource.ToRecord(StandbyKeys.Copy, $"{new TopicCopy(sync.Generation, topic.Id, CopyPhase.Following)}"),
+            .. RestoredRecords.SettingsOf(resource, image).Where(IsLocal),
+            .. saved.Concat(_defaults.Select(one => resource.ToRecord(one.Name, one.Value))).Where(one => !IsLocal(one)).Select(Translate),
+        ];
+        return [.. all.DistinctBy(setting => setting.Name, StringComparer.Ordinal)];
+
+        bool IsLocal(ConfigRecord setting) =>
+            ReplicaThrottle.IsKey(setting.Name) || (keepsTiering && RestoreContents.IsOfTiering(setting.Name));
+
+        ConfigRecord Translate(ConfigRecord setting) =>
+            setting.Name == QueueResources.IdKey && Uuid.TryParse(setting.Value, out var id)
+                ? resource.ToRecord(setting.Name, $"{LocalIdOf(id)}")
+                : setting;
+    }
+}

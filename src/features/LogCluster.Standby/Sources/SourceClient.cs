@@ -1,0 +1,144 @@
+using System.Collections.Concurrent;
+using LogCluster.Networking;
+using LogCluster.Node.Settings;
+using LogCluster.Security;
+using LogCluster.Standby.Runtime;
+
+namespace LogCluster.Standby.Sources;
+
+/// <summary>
+/// Connects to the source cluster as an ordinary Kafka client. Requests throw <see cref="IOException"/>, also after the disposal.
+/// Thread-safe.
+/// </summary>
+internal sealed class SourceClient : IDisposable
+{
+    /// <summary>All request versions in this project are those of Kafka 3.1, which added topic ids to Fetch (KIP-516).</summary>
+    public const short FetchVersion = 13;
+
+    private const short MetadataVersion = 12;
+    private const string ClientId = "logcluster-standby";
+
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan MetadataTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly PeerClients<(bool IsForFetches, string Host, int Port)> _clients;
+    private readonly ConcurrentDictionary<int, PeerAddress> _brokers = new();
+    private volatile int _rotation;
+
+    /// <summary>Creates a client without connecting. Throws <see cref="InvalidDataException"/> for an invalid address or property.</summary>
+    public SourceClient(StandbyContext node, StandbyState state, SourceConfig? config = null)
+    {
+        config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));
+        var security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
+        (State, Bootstrap) = (state, [.. state.Source.Split(',').Select(Parse)]);
+        _clients = new(security.Over(node.Backup.Runtime.Network.WithReceiveBudget(node.Backup.Memory)), ClientId, node.Time);
+    }
+
+    public StandbyState State { get; }
+
+    public IReadOnlyList<PeerAddress> Bootstrap { get; }
+
+    /// <summary>The broker for requests that any broker can serve.</summary>
+    public PeerAddress AnyBroker
+    {
+        get
+        {
+            var known = Bootstrap.Union(_brokers.ToArray().OrderBy(broker => broker.Key).Select(broker => broker.Value)).ToList();
+            return known[(_rotation & int.MaxValue) % known.Count];
+        }
+    }
+
+    /// <summary>Describes an error code of the source, as a clause.</summary>
+    /// <param name="permission">The permission that the request requires, such as <c>READ on the topic</c>.</param>
+    public static string Explain(ErrorCode error, string permission) =>
+        error is ErrorCode.TopicAuthorizationFailed or ErrorCode.GroupAuthorizationFailed or ErrorCode.ClusterAuthorizationFailed
+            ? $"the source user lacks {permission}"
+            : $"the source responded with {error}";
+
+    /// <summary>Throws for an error code, like <see cref="BackupContext.Check"/>.</summary>
+    public static void Check(ErrorCode error, string permission) => BackupContext.Check(error, Explain(error, permission));
+
+    /// <summary>Moves on to another broker, because the current one may be down or have stale metadata.</summary>
+    public void Rotate() => _rotation++;
+
+    /// <summary>Returns the address of a broker that an earlier Metadata response has listed; null if none has.</summary>
+    public PeerAddress? AddressOf(int broker) => _brokers.TryGetValue(broker, out var address) ? address : null;
+
+    /// <summary>Requests metadata from the first broker that responds. A null list selects all topics.</summary>
+    public async Task<MetadataResponse> DescribeAsync(IReadOnlyCollection<string>? topics)
+    {
+        for (var left = Math.Max(Bootstrap.Count, 2) - 1; left > 0; left--)
+        {
+            try
+            {
+                return await DescribeAsync(AnyBroker, topics);
+            }
+            catch (IOException e) when (e is not LoginException)
+            {
+                Rotate();
+            }
+        }
+
+        return await DescribeAsync(AnyBroker, topics);
+    }
+
+    /// <summary>Requests metadata from one broker. Throws <see cref="InvalidDataException"/> if it belongs to another cluster.</summary>
+    public async Task<MetadataResponse> DescribeAsync(PeerAddress broker, IEnumerable<string>? topics)
+    {
+        var request = new MetadataRequest
+        {
+            Topics = topics?.Select(name => new MetadataRequest.MetadataRequestTopic { Name = name }).ToList(),
+            AllowAutoTopicCreation = false,
+            IncludeTopicAuthorizedOperations = topics is null,
+        };
+        var response = await CallAsync(broker, request, MetadataVersion, MetadataTimeout);
+        if (State.SourceClusterId.Length > 0 && response.ClusterId != State.SourceClusterId)
+        {
+            ClientOf(broker).Disconnect();
+            throw new InvalidDataException($"{broker} belongs to cluster {response.ClusterId}, but the source is {State.SourceClusterId}");
+        }
+
+        response.Brokers.ForEach(listed => _brokers[listed.NodeId] = new(listed.Host, listed.Port));
+        return response;
+    }
+
+    /// <summary>Sends a request whose response has no byte fields.</summary>
+    public async Task<TResponse> CallAsync<TRequest, TResponse>(
+        PeerAddress broker,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan? timeout = null
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        using var response = await ClientOf(broker).SendAsync(broker, request, version, timeout ?? RequestTimeout);
+        return response.Body;
+    }
+
+    /// <summary>Sends an internal call to a LogCluster source. A permanent error throws <see cref="InvalidDataException"/>.</summary>
+    public async Task<TResponse> CallAsync<TRequest, TResponse>(PeerAddress broker, RpcCall<TRequest, TResponse> call, TRequest request)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
+    {
+        using var response = await ClientOf(broker).SendAsync(broker, call.WriteRequest(request), version: 0, call.Timeout);
+        var result = call.ReadResponse(response.Body);
+        if (result.Code == ErrorCode.ClusterAuthorizationFailed)
+            Check(result.Code, "ALTER on the cluster");
+        BackupContext.Check(result.Code, $"in the source cluster, {result.Error?.Message}");
+        return result.Response!;
+    }
+
+    /// <summary>Sends a fetch on a connection of its own, because it may wait. The caller disposes the response.</summary>
+    public Task<BrokerResponse<FetchResponse>> FetchAsync(PeerAddress broker, FetchRequest request) =>
+        ClientOf(broker, isForFetches: true).SendAsync(broker, request, FetchVersion, RequestTimeout);
+
+    public void Dispose() => _clients.Dispose();
+
+    private static PeerAddress Parse(string address) =>
+        ListenerSpec.TryParse($"SOURCE://{address.Trim()}") is { Address: { Host.Length: > 0, Port: > 0 } parsed }
+            ? parsed
+            : throw new InvalidDataException($"the source address '{Excerpt.Of(address)}' must have the form HOST:PORT");
+
+    private PeerClient ClientOf(PeerAddress broker, bool isForFetches = false) => _clients.For((isForFetches, broker.Host, broker.Port));
+}

@@ -1,0 +1,112 @@
+using LogCluster.Backup.Rounds;
+using LogCluster.Node.Rpc;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
+using LogCluster.Standby.Runtime;
+
+namespace LogCluster.Standby.Steps;
+
+/// <summary>Serves the calls that a standby sends to any broker of its source. The source stores nothing but its fence. Thread-safe.</summary>
+internal sealed class SourceService(StandbyContext node)
+{
+    private readonly CommitPause _pause = new(node.Backup, node.Steps);
+
+    /// <summary>Admits one snapshot at a time, because each is built outside the memory pools.</summary>
+    private readonly AsyncLock _turn = new();
+
+    public async Task<SyncPoint> TakeSyncPointAsync(TakeSyncPointRequest request, RpcContext context)
+    {
+        using var turn = await _turn.AcquireAsync();
+        var state = await RequirePrimaryAsync(request.ClusterId);
+        var selection = new StandbyState { Include = request.Include, Exclude = request.Exclude };
+        if (request.IsFinal)
+            await RequireIdleAsync(state, node.SelectedBy(selection), request.AbortsTransactions);
+        var snapshot = new ClusterSnapshot(node.Backup, node.Steps, _pause, new(), node.Time.WallClockMs())
+        {
+            StandbySelection = selection.Selects,
+        };
+        var (point, image) = await snapshot.TakeAsync();
+        if (node.State.Epoch != state.Epoch)
+            throw new IOException("the role has just changed");
+        new SavedMetadata(node.Backup).AddPlainTo(point, image);
+        foreach (var topic in point.Topics)
+        {
+            topic.PeerId = TopicCopy.Of(topic.Name, image)?.SourceId ?? Uuid.Zero;
+            topic.Partitions.ForEach(saved => saved.LeaderEpoch = image.Topics[topic.Name].Partitions[saved.Index].LeaderEpoch.Value);
+        }
+
+        var ids = point.Topics.Select(topic => topic.Id).ToHashSet();
+        point.Positions.RemoveAll(position => !selection.Selects(position.Topic));
+        point.Shares.RemoveAll(share => !ids.Contains(share.TopicId));
+        return new()
+        {
+            Point = point,
+            Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
+            InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
+        };
+    }
+
+    /// <summary>Reads, sets or lifts a standby's fence. An operator's fence already covers all topics, and only an operator lifts it.</summary>
+    public async Task<StandbyState> FenceAsync(FenceSourceRequest request, RpcContext context)
+    {
+        var state = await RequirePrimaryAsync(request.ClusterId);
+        if (request.Epoch < 0)
+            return state;
+        if (request.Epoch != state.Epoch)
+            throw new IOException("the role has just changed");
+        var isOwn = state.Role == StandbyRole.None || state.Generation == request.Generation;
+        if (request.IsFenced && !isOwn && !state.Generation.IsZero)
+            throw new InvalidDataException("an earlier switchover has set a fence; to replace it, run logctl standby fence there");
+        var next = node.NextOf(state, request.IsFenced || !isOwn ? StandbyRole.Fenced : StandbyRole.None);
+        if (request.IsFenced && isOwn)
+            (next.Generation, next.Include, next.Exclude) = (request.Generation, request.Include, request.Exclude);
+        await node.ChangeAsync(state, next);
+        if (next.Role != state.Role)
+            node.Services.Authorizer.Audit.Changed(
+                context.Sender.Caller,
+                context.Sender.Request,
+                request.IsFenced ? "fenced the cluster" : "unfenced the cluster"
+            );
+        return next;
+    }
+
+    private async Task<StandbyState> RequirePrimaryAsync(string clusterId)
+    {
+        if (clusterId != node.Services.ClusterId)
+            throw new InvalidDataException($"the cluster id is {node.Services.ClusterId} instead of {Excerpt.Of(clusterId)}");
+        var image = await node.Backup.FetchImageAsync();
+        if ((image.FindObstacle(ReleaseLevel.V012) ?? image.FindKafkaBroker()) is { } obstacle)
+            throw new InvalidDataException(obstacle);
+        return image.Standby.IsCoordinated()
+            ? throw new InvalidDataException("a standby is running, and standbys cannot be chained")
+            : image.Standby;
+    }
+
+    /// <summary>Checks that no topic can gain a record or a commit. Each leader applies the fence before it responds.</summary>
+    private async Task RequireIdleAsync(StandbyState state, List<TopicImage> topics, bool abortsTransactions)
+    {
+        if (state.Role != StandbyRole.Fenced || !topics.TrueForAll(topic => state.Selects(topic.Name)))
+            throw new InvalidDataException("the fence has been lifted");
+        var leaders = new LeaderCalls(node, state);
+        var logs = await leaders.DescribeAsync(topics.SelectMany(topic => LeaderCalls.LogsOf(topic)));
+        if (topics.Find(topic => logs.Require(topic).Exists(log => !log.IsCommitted)) is { } replicating)
+            throw new IOException($"{replicating.Name} has records that are not replicated yet");
+        if (topics.Find(topic => logs.Require(topic).Exists(log => log.LastStableOffset < log.EndOffset)) is not { } open)
+            return;
+        if (!abortsTransactions)
+            throw new IOException($"{open.Name} has an open transaction");
+        await leaders.AbortTransactionsAsync();
+    }
+
+    private List<ReadOnlyMemory<byte>> CredentialsFor(RpcContext context, MetadataImage image)
+    {
+        var isPrivate =
+            node.Services.Settings.ProtocolOf(context.Connection.Listener).HasTls || ListenerSpec.IsLoopback(context.Sender.Caller.Host);
+        return isPrivate || image.Credentials.Users.IsEmpty || !node.Failpoints.RequiresTls
+            ? SavedMetadata.Encode(image.Credentials.Records().OfType<UserScramCredentialRecord>())
+            : throw new InvalidDataException(
+                "user credentials require an encrypted connection; use a TLS listener, or add --without-users"
+            );
+    }
+}
