@@ -89,6 +89,8 @@ public sealed class AdminClient : IDisposable
 
     public BackupClient Backups { get; }
 
+    public StandbyClient Standby => new(Cluster);
+
     public RegistryClient Registry { get; }
 
     public RecordSchemas Schemas { get; }

@@ -150,7 +150,10 @@ internal static class CommandTree
                     QuorumCommand.Create(common),
                 ]
             ),
-            new("Backup and migration", [BackupCommand.Create(common), RestoreCommand.Create(common), MigrateCommand.Create(common)]),
+            new(
+                "Backup and migration",
+                [BackupCommand.Create(common), RestoreCommand.Create(common), StandbyCommands.Create(common), MigrateCommand.Create(common)]
+            ),
             new(
                 "Security",
                 [

@@ -12,43 +12,17 @@ public sealed class BackupClient(Cluster cluster)
 {
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(100);
 
+    private readonly CoordinatorCalls<BackupResponse> _calls = new(
+        cluster,
+        "does not support backups: it runs Apache Kafka. Migrate every node to LogCluster first."
+    );
+
     /// <summary>Requests the backup status once, without retries. Returns null if it is unavailable.</summary>
-    public async Task<BackupResponse.BackupStatus?> TryDescribeAsync()
-    {
-        var (status, _) = await cluster.WithGapsAsync(async () =>
-        {
-            try
-            {
-                return (await SendAsync(RpcCalls.DescribeBackup, new())).Response?.Status;
-            }
-            catch (Exception e) when (e is AdminException or IOException)
-            {
-                return null;
-            }
-        });
-        return status;
-    }
+    public async Task<BackupResponse.BackupStatus?> TryDescribeAsync() => (await _calls.TryCallAsync(RpcCalls.DescribeBackup))?.Status;
 
     /// <summary>Calls the backup coordinator, and retries across coordinator failovers. All calls are idempotent.</summary>
-    public async Task<BackupResponse> CallAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest? request = null)
-        where TRequest : class, IMessage<TRequest>, new()
-    {
-        for (var delay = new RetryDelay(cluster.Time, cluster.Timeout); ; await delay.WaitAsync())
-        {
-            try
-            {
-                var result = await SendAsync(call, request ?? new());
-                if (result.IsSuccess)
-                    return result.Response;
-                if (!result.Code.IsRetriable() || delay.IsOver)
-                    throw new AdminException($"{RefusalOf(call.Id)}: {result.Error.Message}.") { Error = result.Code };
-            }
-            catch (IOException) when (call.Retry == RpcRetry.Idempotent && !delay.IsOver)
-            {
-                // Another broker takes over when this one is fenced.
-            }
-        }
-    }
+    public Task<BackupResponse> CallAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest? request = null)
+        where TRequest : class, IMessage<TRequest>, new() => _calls.CallAsync(call, request ?? new(), RefusalOf(call.Id));
 
     /// <summary>
     /// Requests a restore point with all currently committed data, and waits for it. Fails if a backup problem outlasts the timeout.
@@ -119,21 +93,4 @@ public sealed class BackupClient(Cluster cluster)
             RpcId.ResumeRestoredTopics => "Cannot resume retention",
             _ => "Cannot restore",
         };
-
-    private async Task<RpcResult<BackupResponse>> SendAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest request)
-        where TRequest : class, IMessage<TRequest>
-    {
-        var result = await cluster.CallAnyAsync(SendToAsync);
-        return
-            result.Code == ErrorCode.NotController && (await cluster.DescribeAsync([])).Brokers.Values.FirstOrDefault() is { } coordinator
-            ? await SendToAsync(await cluster.ConnectAsync(coordinator.Id))
-            : result;
-
-        async Task<RpcResult<BackupResponse>> SendToAsync(BrokerConnection broker) =>
-            await broker.Rpc.CallAsync(call, request) is { Code: not ErrorCode.UnsupportedVersion } served
-                ? served
-                : throw new AdminException(
-                    $"{broker.Address} does not support backups: it runs Apache Kafka. Migrate every node to LogCluster first."
-                );
-    }
 }

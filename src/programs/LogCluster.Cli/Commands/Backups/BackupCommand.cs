@@ -157,7 +157,7 @@ internal static class BackupCommand
             }
         );
 
-    private static long DurationMsOf(CommandContext context, Option<string?> option) =>
+    public static long DurationMsOf(CommandContext context, Option<string?> option) =>
         context.Get(option) is not { } text ? -1
         : Units.ParseDuration(text) is { TotalSeconds: >= 1 } duration ? (long)duration.TotalMilliseconds
         : throw new WrongCommandLineException($"{option.Name} {text}: use a duration with a unit, such as 5m or 7d.");
