@@ -48,7 +48,9 @@ public sealed class InternalRpcTests
             {
                 var count = meters.Read("logcluster.request.duration", row.Name);
                 var client = new TestRpc(
-                    row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog or RpcId.StoreAccessKey ? controller : broker
+                    row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog or RpcId.StoreAccessKey or RpcId.AlterStandby
+                        ? controller
+                        : broker
                 );
                 var result = await (Task<RpcResult<IMessage>>)CallAsync(client, (dynamic)row);
                 Assert.True(IsDenied(row, result), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");

@@ -1,6 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Tests.Lifecycle;
 using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.Standbys;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -12,8 +13,8 @@ using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 namespace LogCluster.Broker.Tests.Backups;
 
 /// <summary>
-/// Builds a random cluster, backs it up, deletes a random part, and restores it. Clients must then observe the same as in a twin cluster
-/// that has lost nothing. To add a kind of resource, add a row to <see cref="ModelKinds.All"/>.
+/// Builds a random cluster, backs it up, deletes a random part, and restores it or promotes a standby. Clients must then observe the
+/// same as in a twin cluster that has lost nothing. To add a kind of resource, add a row to <see cref="ModelKinds.All"/>.
 /// </summary>
 [Trait("Category", "Slow")]
 public sealed class RestoreModelTests
@@ -31,12 +32,18 @@ public sealed class RestoreModelTests
         ("share.coordinator.state.topic.num.partitions", "1"),
     ];
 
+    private static readonly (string, string) OtherStore = ("logcluster.remote.log.storage.url", "s3://bucket/other");
+
     private enum Recovery
     {
         None,
         OneByOne,
         AllAtOnce,
         NewCluster,
+        Failover,
+
+        /// <summary>The cluster loses its resources during a drill, and gets them back from the promoted standby.</summary>
+        Failback,
     }
 
     [Fact]
@@ -61,7 +68,7 @@ public sealed class RestoreModelTests
         ];
         random.Shuffle(instances);
         var expected = Run(instances, Recovery.None).Observed;
-        foreach (var recovery in (Recovery[])[Recovery.OneByOne, Recovery.AllAtOnce, Recovery.NewCluster])
+        foreach (var recovery in Enum.GetValues<Recovery>().Skip(1))
         {
             var (observed, differences, repeated) = Run(instances, recovery);
             List<string> faults =
@@ -103,25 +110,31 @@ public sealed class RestoreModelTests
     {
         var (outcome, pointMs) = (new Outcome([], [], []), 0L);
         // Only credentials require a key, whose derivation slows down every restore.
-        var key = recovery != Recovery.OneByOne && instances.Any(one => one.KindName == "user") ? "a-key-of-enough-characters" : "";
+        var key =
+            recovery is Recovery.AllAtOnce or Recovery.NewCluster && instances.Any(one => one.KindName == "user")
+                ? "a-key-of-enough-characters"
+                : "";
         using var source = WithBackup(1, [.. Settings, ("logcluster.backup.key", key)]);
         if (omitted is not null)
             source.RestartWith(new() { Omitted = omitted });
         ForEach(source, (instance, client) => instance.Kind.Create(client));
         source.World.RunFor(TimeSpan.FromSeconds(3));
         source.Run(async () => pointMs = await source.BackUpAsync());
-        if (recovery is Recovery.OneByOne or Recovery.AllAtOnce)
+        using var standby = recovery is Recovery.Failover or Recovery.Failback
+            ? source.Peer(1, OtherStore, ("logcluster.backup.url", ""))
+            : null;
+        standby?.Run(() => PromoteAsync(standby, source, StandbyCommand.Failover));
+        if (recovery is Recovery.OneByOne or Recovery.AllAtOnce or Recovery.Failback)
             ForEach(source, (instance, client) => instance.Delete?.Invoke(client) ?? Task.CompletedTask);
         source.World.RunFor(TimeSpan.FromSeconds(ModelKinds.ShortDelaySeconds));
 
-        using var successor =
-            recovery == Recovery.NewCluster
-                ? source.Successor(1, [.. Settings, ("logcluster.remote.log.storage.url", "s3://bucket/other")])
-                : null;
-        var cluster = successor ?? source;
+        using var successor = recovery == Recovery.NewCluster ? source.Successor(1, [.. Settings, OtherStore]) : null;
+        var cluster = recovery == Recovery.Failover ? standby! : successor ?? source;
         if (recovery == Recovery.OneByOne)
             ForEach(cluster, RestoreByNameAsync);
-        else if (recovery != Recovery.None)
+        else if (recovery == Recovery.Failback)
+            source.Run(() => PromoteAsync(source, standby!, StandbyCommand.Switchover));
+        else if (recovery is Recovery.AllAtOnce or Recovery.NewCluster)
             cluster.Run(RestoreAllAsync);
         cluster.World.RunFor(TimeSpan.FromSeconds(ModelKinds.LongDelaySeconds - ModelKinds.ShortDelaySeconds));
 
@@ -147,6 +160,12 @@ public sealed class RestoreModelTests
                 )
                     await RestoreTwiceAsync(request);
             }
+        }
+
+        async Task PromoteAsync(TestCluster target, TestCluster primary, StandbyCommand command)
+        {
+            await target.FollowAsync(primary);
+            outcome.Differences.AddRange((await target.TryPromoteAsync(command)).Problems);
         }
 
         Task RestoreAllAsync()

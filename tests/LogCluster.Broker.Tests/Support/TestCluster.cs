@@ -10,6 +10,7 @@ using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Broker.Tests.Support;
 
@@ -24,6 +25,7 @@ internal sealed class TestCluster : IDisposable
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(30);
 
     private readonly SimulatedNode _client;
+    private readonly string _site;
     private readonly SortedDictionary<int, (SimulatedNode Machine, BrokerNode Node, string Roles)> _nodes = [];
     private readonly HashSet<int> _killed = [];
     private readonly (string Key, string Value)[] _config;
@@ -33,14 +35,14 @@ internal sealed class TestCluster : IDisposable
     public TestCluster(string[] roles, params (string Key, string Value)[] config)
         : this(11, roles, config) { }
 
-    private TestCluster(int seed, string[] roles, (string Key, string Value)[] config, bool isStarted = true)
+    private TestCluster(int seed, string[] roles, (string Key, string Value)[] config, bool isStarted = true, TestCluster? peer = null)
     {
-        World = new SimulatedWorld(seed);
+        (World, _site) = peer is null ? (new SimulatedWorld(seed), "") : (peer.World, $"{peer._site}west");
         _config = config;
-        Voters = ClusterNodes.Voters(roles);
+        Voters = ClusterNodes.Voters(roles, _site);
         for (var id = 1; id <= roles.Length; id++)
-            _nodes[id] = (World.AddNode(ClusterNodes.NameOf(id)), null!, roles[id - 1]);
-        _client = World.AddNode("client");
+            _nodes[id] = (World.AddNode(ClusterNodes.NameOf(id, _site)), null!, roles[id - 1]);
+        _client = peer?._client ?? World.AddNode("client");
         if (!isStarted)
             return;
         var started = Task.WhenAll(_nodes.Keys.ToList().Select(Begin));
@@ -91,6 +93,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>The backup failpoints of the nodes that start from now on.</summary>
     public BackupFailpoints Backup { get; set; } = BackupFailpoints.None;
 
+    /// <summary>The standby failpoints of the nodes that start from now on.</summary>
+    public StandbyFailpoints Standby { get; set; } = new() { RequiresTls = false };
+
     /// <summary>The queue service failpoints of the nodes that start from now on.</summary>
     public AmqpFailpoints Amqp { get; set; } = AmqpFailpoints.None;
 
@@ -106,6 +111,10 @@ internal sealed class TestCluster : IDisposable
     public List<LogEntry> Log { get; } = [];
 
     public TimeProvider ClientTime => _client.Time;
+
+    /// <summary>Starts a second cluster with the same world, client machine and settings.</summary>
+    public TestCluster Peer(int count, params (string Key, string Value)[] config) =>
+        new(World.Seed, [.. Enumerable.Repeat(ClusterNodes.BothRoles, count)], [.. _config, .. config], peer: this);
 
     public BrokerNode Node(int id) => _nodes[id].Node;
 
@@ -136,6 +145,7 @@ internal sealed class TestCluster : IDisposable
                     Replication = Replication,
                     Gateway = Gateway,
                     Backup = Backup,
+                    Standby = Standby,
                     Amqp = Amqp,
                     Transactions = settings => settings with { FirstEpoch = FirstProducerEpoch },
                     Published = image =>
@@ -161,7 +171,8 @@ internal sealed class TestCluster : IDisposable
                 ("log.initial.task.delay.ms", "3600000"),
                 .. _config.Select(setting => (setting.Key, setting.Value.Replace("{id}", $"{id}", StringComparison.Ordinal))),
                 .. Overrides(id),
-            ]
+            ],
+            _site
         );
 
     public void Stop(int id) => World.RunUntil(End(id), Limit, $"The stop of node {id}");
@@ -192,11 +203,19 @@ internal sealed class TestCluster : IDisposable
     public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) => new(await OpenChannelAsync(id, port));
 
     public ValueTask<IFrameChannel> OpenChannelAsync(int id, int port) =>
-        _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None);
+        _client.Network.ConnectAsync(new PeerAddress(Machine(id).Name, port), CancellationToken.None);
 
     /// <summary>Opens the admin library of logctl and the console on the client machine. The caller disposes it.</summary>
     public Admin.AdminClient OpenAdmin(int id, int port = BrokerPort) =>
-        new(new Admin.Connections.ClusterAccess(_client.Network, _client.Time, "test", [new($"node{id}", port)], TimeSpan.FromSeconds(30)));
+        new(
+            new Admin.Connections.ClusterAccess(
+                _client.Network,
+                _client.Time,
+                "test",
+                [new(Machine(id).Name, port)],
+                TimeSpan.FromSeconds(30)
+            )
+        );
 
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 

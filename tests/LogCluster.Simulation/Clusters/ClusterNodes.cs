@@ -19,29 +19,35 @@ public static class ClusterNodes
             ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,ONE:PLAINTEXT"),
         ];
 
-    public static string NameOf(int id) => $"node{id}";
+    public static string NameOf(int id) => NameOf(id, site: "");
+
+    /// <param name="site">A prefix that distinguishes a second cluster in the same world.</param>
+    public static string NameOf(int id, string site) => $"{site}node{id}";
 
     /// <summary>controller.quorum.voters, from the process.roles of node 1, 2, ...</summary>
-    public static string Voters(IReadOnlyList<string> roles) =>
+    public static string Voters(IReadOnlyList<string> roles, string site = "") =>
         string.Join(
             ',',
-            Enumerable.Range(1, roles.Count).Where(id => IsController(roles[id - 1])).Select(id => $"{id}@{NameOf(id)}:{ControllerPort}")
+            Enumerable
+                .Range(1, roles.Count)
+                .Where(id => IsController(roles[id - 1]))
+                .Select(id => $"{id}@{NameOf(id, site)}:{ControllerPort}")
         );
 
-    public static NodeConfig Config(int id, string roles, string voters, IEnumerable<(string Key, string Value)> settings)
+    public static NodeConfig Config(int id, string roles, string voters, IEnumerable<(string Key, string Value)> settings, string site = "")
     {
         List<string> listeners = [];
         if (roles.Contains(BrokerRole, StringComparison.Ordinal))
-            listeners.Add($"PLAINTEXT://{NameOf(id)}:{BrokerPort}");
+            listeners.Add($"PLAINTEXT://{NameOf(id, site)}:{BrokerPort}");
         if (listeners.Count > 0 && settings.Contains(WithGateway[0]))
-            listeners.Add($"ONE://{NameOf(id)}:{GatewayPort}");
+            listeners.Add($"ONE://{NameOf(id, site)}:{GatewayPort}");
         if (IsController(roles))
-            listeners.Add($"CONTROLLER://{NameOf(id)}:{ControllerPort}");
+            listeners.Add($"CONTROLLER://{NameOf(id, site)}:{ControllerPort}");
         return NodeConfig.Of([
             ("node.id", $"{id}"),
             ("process.roles", roles),
             ("log.dirs", SimulatedBroker.DataDirectory),
-            ("logcluster.cluster.id", "the-cluster"),
+            ("logcluster.cluster.id", $"{site}the-cluster"),
             ("listeners", string.Join(',', listeners)),
             ("controller.listener.names", "CONTROLLER"),
             ("controller.quorum.voters", voters),
@@ -49,7 +55,7 @@ public static class ClusterNodes
             .. settings,
         ]) with
         {
-            HostName = new Lazy<string>(NameOf(id)),
+            HostName = new Lazy<string>(NameOf(id, site)),
         };
     }
 

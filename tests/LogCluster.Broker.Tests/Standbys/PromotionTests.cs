@@ -1,0 +1,200 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Backups;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.RocketMq;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Standbys;
+
+public sealed class PromotionTests
+{
+    [Fact]
+    public void A_failover_truncates_a_commit_after_the_sync_point_on_all_replicas() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await TransactAsync(east, "before", commits: true);
+                await west.FollowAsync(east);
+                await east.FillAsync(0, 1);
+                await TransactAsync(east, "after", commits: true);
+                await west.UntilAsync(() => west.LogOf(1).LogEndOffset == 5);
+
+                var outcome = await west.PromoteAsync(StandbyCommand.Failover);
+                Assert.Equal((2, 1), (outcome.KeptOffsets, outcome.DiscardedOffsets));
+                await west.End(west.Leader());
+                await west.FillAsync(1, 2);
+                Assert.Equal(ValuesOf(0, 2).Prepend("before"), await west.ReadAsync());
+            },
+            count: 3
+        );
+
+    [Fact]
+    public void A_switchover_aborts_an_open_transaction_so_that_it_cannot_commit_later() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await TransactAsync(east, "open", commits: false);
+                await west.PromoteAsync();
+                Assert.Equal("Empty", await (await east.ConnectAsync(1)).StateAsync("open"));
+                await west.FillAsync(0, 1);
+                Assert.Equal(ValuesOf(0, 1), await west.ReadAsync());
+            }
+        );
+
+    [Fact]
+    public void A_failed_switchover_unfences_the_source() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 2);
+                using var kafka = await east.ConnectAsync(1);
+                await kafka.CreateTopicAsync("other");
+                await west.FollowAsync(east);
+                await kafka.DeleteTopicAsync("other");
+                await kafka.CreateTopicAsync("other");
+
+                var outcome = await west.TryPromoteAsync(StandbyCommand.Switchover);
+                BackedUpCluster.ExpectSentence(outcome.Problems, "cancelled", "other");
+                Assert.Equal((StandbyRole.None, StandbyRole.Following), (east.Image.Standby.Role, west.Image.Standby.Role));
+                await east.FillAsync(2, 4);
+            }
+        );
+
+    [Theory]
+    [InlineData(StandbyRole.Switching)]
+    [InlineData(StandbyRole.Promoting)]
+    [InlineData(StandbyRole.Verifying)]
+    public void The_next_coordinator_finishes_a_switchover(StandbyRole role) =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 5);
+                await west.FollowAsync(east);
+                var started = await west.ExecuteAsync(new() { Command = StandbyCommand.Switchover });
+                while (west.Image.Standby.Role != role)
+                    await west.Delay(TimeSpan.FromMilliseconds(1));
+                west.Kill(1);
+
+                Assert.Empty((await west.AwaitPromotionAsync(started, node: 2)).Problems);
+                Assert.Equal(ValuesOf(0, 5), await west.ReadAsync());
+                Assert.Null(west.Image.FindTopic(SystemTopic.SyncPoints.Name));
+            },
+            count: 3
+        );
+
+    [Fact]
+    public void A_follower_that_misses_the_end_of_a_drill_drops_its_records_later() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 5);
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await west.FillAsync(50, 53);
+                await west.End(3);
+                await east.FillAsync(5, 15);
+
+                Assert.True(
+                    (await west.FollowAsync(east)).Topics is [{ CommonOffsets: 5, DiscardedOffsets: 3, LagOffsets: 10, Problem: "" }]
+                );
+                await west.Begin(3);
+                await west.UntilAsync(() => west.LogOf(3).LogEndOffset == 15);
+                Assert.Equal(east.LogOf(1).LeaderEpochs.Entries, west.LogOf(3).LeaderEpochs.Entries);
+            },
+            count: 3
+        );
+
+    [Fact]
+    public void A_failback_saves_the_messages_of_a_queue_and_removes_stale_offsets_definitions_and_permissions() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                var (channel, kafka) = (await east.OpenAmqpAsync(1), await east.ConnectAsync(1));
+                await east.CreatePlainAsync();
+                await channel.FillAsync(await channel.DeclareAsync("jobs"), "copied");
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await channel.FillAsync("jobs", "only-in-the-east");
+                await channel.BindAsync("jobs", "amq.fanout");
+                await channel.DeclareExchangeAsync("stale", "fanout");
+                await kafka.CommitAsync("stale", Name, (0, 7));
+                await kafka.AddAclsAsync(
+                    AclRequests.Allow(AclOperation.Read, Resource.Topic(Name), "revoked"),
+                    AclRequests.Allow(AclOperation.Read, Resource.Topic(Name), "admin")
+                );
+
+                Assert.Contains(
+                    "queues",
+                    (await east.FollowAsync(west)).Topics.Single(topic => topic.IsOfQueue).Problem,
+                    StringComparison.Ordinal
+                );
+                await east.PromoteAsync();
+                Assert.Contains("only-in-the-east", east.ReadTruncated(), StringComparison.Ordinal);
+                Assert.Empty(await kafka.CommittedAsync("stale"));
+                Assert.Equal(["User:admin"], east.Image.Acls.ById.Values.Select(acl => acl.Principal));
+                channel = await east.OpenAmqpAsync(1);
+                await channel.DeclareExchangeAsync("stale", "direct");
+                await channel.PublishAsync("amq.fanout", "", "unbound");
+                Assert.Equal(["copied"], await channel.DrainAsync("jobs"));
+            },
+            count: 1,
+            AclRequests.Closed,
+            ("super.users", "User:ANONYMOUS;User:admin")
+        );
+
+    [Fact]
+    public void A_failback_in_the_wrong_direction_is_rejected() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await west.PromoteAsync();
+                await west.FillAsync(0, 3);
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
+            }
+        );
+
+    [Fact]
+    public void A_queue_over_a_topic_resumes_at_the_state_of_the_other_cluster() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                var channel = await east.OpenAmqpAsync(1);
+                await channel.FillAsync(await channel.DeclareAsync("view", new() { ["x-topic"] = Name }), "a", "b", "c");
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await channel.DrainAsync("view");
+                await (await west.OpenAmqpAsync(1)).GetAsync("view", noAck: true);
+                await east.FollowAsync(west);
+                await east.PromoteAsync();
+                Assert.Equal(["b", "c"], await (await east.OpenAmqpAsync(1)).DrainAsync("view"));
+            }
+        );
+
+    private static async Task TransactAsync(TestCluster cluster, string value, bool commits)
+    {
+        using var leader = await cluster.ConnectAsync(cluster.Leader());
+        using var coordinator = await cluster.ConnectAsync(await leader.FindTransactionsAsync(value));
+        var producer = await coordinator.InitAsync(value);
+        await leader.CallAsync(TransactionRequests.Produce(12, producer, Name, Uuid.Zero, value), version: 12);
+        if (commits)
+            await coordinator.CallAsync(TransactionRequests.End(producer, true), TransactionRequests.EndVersion);
+    }
+}

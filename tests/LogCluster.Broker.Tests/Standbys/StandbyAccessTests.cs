@@ -1,0 +1,157 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Broker.Tests.Backups;
+using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.RocketMq;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.RocketMq;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Standbys;
+
+public sealed class StandbyAccessTests
+{
+    [Theory]
+    [InlineData(StandbyRole.Following)]
+    [InlineData(StandbyRole.Fenced)]
+    public void No_protocol_writes_to_a_standby_or_a_fenced_cluster(StandbyRole role) =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                var (channel, cluster) = (await east.OpenAmqpAsync(1), role == StandbyRole.Fenced ? east : west);
+                await channel.FillAsync(await channel.DeclareAsync("jobs"), "a");
+                await (await east.ConnectAsync(1)).RegisterAsync(1, "s", "'int'");
+                await (role == StandbyRole.Fenced ? east.ExecuteAsync(new() { Command = StandbyCommand.Fence }) : west.FollowAsync(east));
+                var before = LogEnds();
+
+                using var kafka = await cluster.ConnectAsync(1);
+                Assert.Equal(ErrorCode.NotLeaderOrFollower, (await kafka.ProduceAsync(Name, Batches.Of("x"))).ErrorCode);
+                Assert.Equal(
+                    ErrorCode.PolicyViolation,
+                    (await kafka.CallAsync(Requests.CreateTopic("new", 1), Requests.CreateTopicsVersion)).Topics[0].ErrorCode
+                );
+                Assert.DoesNotContain(
+                    "\"id\"",
+                    await kafka.AskAsync("POST /subjects/u/versions", RegistryCalls.Body("'long'")),
+                    StringComparison.Ordinal
+                );
+                Assert.Equal(320, await cluster.OpenAmqpAsync(1).RefusalAsync());
+                await Assert.ThrowsAnyAsync<Exception>(async () => await (await cluster.OpenAmqp10Async(1)).SenderAsync("jobs"));
+                using var rocket = await cluster.OpenRocketMqAsync(1);
+                await Assert.ThrowsAnyAsync<Exception>(() => rocket.SendAsync(Name, "x"));
+                await Assert.ThrowsAnyAsync<Exception>(() => rocket.SendAsync(Name, "x", "DELAY=1"));
+                Assert.Equal(before, LogEnds());
+
+                if (role == StandbyRole.Following)
+                    return;
+                Assert.Equal(320, await channel.DeclareAsync("other").RefusalAsync());
+                await east.ExecuteAsync(new() { Command = StandbyCommand.Unfence });
+                await east.FillAsync(0, 1);
+                Assert.Equal(["a"], await (await east.OpenAmqpAsync(1)).DrainAsync("jobs"));
+
+                long[] LogEnds() =>
+                    [
+                        .. cluster
+                            .Node(1)
+                            .Replicas!.Partitions.All.Where(one => !SystemTopic.IsInternalName(one.TopicPartition.Topic))
+                            .Select(one => one.Log.LogEndOffset),
+                    ];
+            },
+            count: 1,
+            RegistryCalls.On,
+            RocketMqClient.Listener
+        );
+
+    [Fact]
+    public void Clients_can_neither_change_nor_read_the_state_of_a_standby() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east, new() { Exclude = ["local"] });
+                using var kafka = await west.ConnectAsync(1);
+                kafka.ClientId = "admin-1";
+                var deleted = await kafka.CallAsync(
+                    new DeleteTopicsRequest { TopicNames = [Name, SystemTopic.SyncPoints.Name] },
+                    version: 5
+                );
+                Assert.All(deleted.Responses, one => Assert.Equal(ErrorCode.PolicyViolation, one.ErrorCode));
+                Assert.Equal(ErrorCode.PolicyViolation, await west.AlterAsync(ConfigResource.Topic(Name), ("cleanup.policy", "compact")));
+                Assert.Equal(ErrorCode.InvalidConfig, await west.AlterAsync(ConfigResource.AllBrokers, (StandbyKeys.State, "")));
+                var points = Requests.Fetch(12, SystemTopic.SyncPoints.Name, Uuid.Zero, 0);
+                Assert.Equal(ErrorCode.NotLeaderOrFollower, (await kafka.CallAsync(points, version: 12)).Only().ErrorCode);
+                await kafka.FindCoordinatorAsync("g");
+                var offsets = new OffsetFetchRequest
+                {
+                    GroupId = "g",
+                    Topics = [new() { Name = "not-copied-yet", PartitionIndexes = [0] }],
+                };
+                Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await kafka.CallAsync(offsets, version: 6)).ErrorCode);
+                Assert.Equal(
+                    ErrorCode.UnstableOffsetCommit,
+                    (await kafka.CallAsync(offsets, version: 7)).Topics[0].Partitions[0].ErrorCode
+                );
+
+                await kafka.CreateTopicAsync("local");
+                await west.ExecuteAsync(new() { Command = StandbyCommand.Stop });
+                Assert.Equal([SystemTopic.Offsets.Name, "local"], west.Image.Topics.Keys);
+            }
+        );
+
+    [Fact]
+    public void A_mistake_in_start_is_explained_and_changes_nothing() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                var source = StandbyOperations.AddressOf(east);
+                await east.CreatePlainAsync();
+                await west.CreatePlainAsync();
+                await (await west.ConnectAsync(1)).InitAsync("early");
+                var before = west.Image;
+                await west.ExpectRejectionAsync(new() { Source = "nowhere" }, "HOST:PORT");
+                await west.ExpectRejectionAsync(new() { Source = "node1:1" }, "check the address");
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(west) }, "another cluster");
+                await west.ExpectRejectionAsync(new() { Source = source, Force = true }, "share no history with the source: t");
+                await west.ExpectRejectionAsync(new() { Source = source, Exclude = [Name] }, "producer ids");
+                await west.ExpectRejectionAsync(
+                    new() { Source = source, Properties = [new() { Name = "ssl.keystore.location", Value = "/etc/key" }] },
+                    "no files"
+                );
+                using var kafka = await east.ConnectAsync(1);
+                await kafka.AddAclsAsync(AclRequests.Allow(AclOperation.Read, Resource.Topic(Name), "other"));
+                await west.ExpectRejectionAsync(new() { Source = source }, "lacks READ on t");
+                await kafka.AddAclsAsync(AclRequests.Allow(AclOperation.Alter, Resource.Cluster, "other"));
+                await west.ExpectRejectionAsync(new() { Source = source }, "lacks ALTER on the cluster");
+                Assert.Equal(
+                    (before.Topics, before.Configs, before.NextProducerId),
+                    (west.Image.Topics, west.Image.Configs, west.Image.NextProducerId)
+                );
+            },
+            count: 1,
+            AclRequests.Open
+        );
+
+    [Fact]
+    public void User_credentials_are_not_sent_over_a_plaintext_network() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                east.Standby = new();
+                await east.End(1);
+                await east.Begin(1);
+                await ModelKinds.All["user"].Create(new(east, await east.ConnectAsync(1), "alice", Size: 1));
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "TLS");
+                await west.FollowAsync(east, new() { WithUsers = 0 });
+            }
+        );
+}
