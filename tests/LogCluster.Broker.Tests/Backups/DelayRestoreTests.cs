@@ -4,6 +4,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
 namespace LogCluster.Broker.Tests.Backups;
@@ -281,7 +282,7 @@ public sealed class DelayRestoreTests
         using var cluster = WithBackup(1);
         cluster.RunAmqp(1, channel => DeleteBehindExchangeAsync(cluster, channel, 5_000));
         cluster.Kill(1);
-        MetadataLogs.Append(cluster.Machine(1), MetadataLogs.OwnLevel(2));
+        StoppedMetadataLog.Append(cluster.Machine(1), MetadataLogs.OwnLevel(2));
         cluster.Start(1);
         cluster.Run(1, async connection =>
         {

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.RocketMq.Wire;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Simulation.RocketMq.RocketMqClient;
 
@@ -78,7 +79,7 @@ public sealed class RocketMqRestoreTests : IDisposable
     {
         using var target = _cluster.Successor(1);
         target.Stop(1);
-        MetadataLogs.Append(target.Machine(1), MetadataLogs.OwnLevel(2));
+        StoppedMetadataLog.Append(target.Machine(1), MetadataLogs.OwnLevel(2));
         target.Start(1);
         target.Run(1, async kafka =>
         {

@@ -11,6 +11,7 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
+using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
@@ -142,7 +143,7 @@ public sealed class MigrationLevelTests
         {
             cluster.Kill(id);
             foreach (var record in records)
-                MetadataLogs.Append(cluster.Machine(id), record);
+                StoppedMetadataLog.Append(cluster.Machine(id), record);
         }
     }
 }

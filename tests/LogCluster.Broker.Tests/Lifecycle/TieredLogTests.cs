@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 using static LogCluster.Broker.Tests.Support.Requests;
@@ -97,7 +98,7 @@ public sealed class TieredLogTests
         if (!isInFile)
             broker.Machine.Disk.CreateDirectory(IndexCache);
         if (isTiered)
-            MetadataLogs.Append(broker.Machine, ConfigResource.Topic("t").ToRecord("remote.storage.enable", "true"));
+            StoppedMetadataLog.Append(broker.Machine, ConfigResource.Topic("t").ToRecord("remote.storage.enable", "true"));
         return broker;
     }
 

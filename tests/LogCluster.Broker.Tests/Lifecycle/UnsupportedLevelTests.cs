@@ -6,6 +6,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Quorum;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation;
+using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
@@ -123,7 +124,7 @@ public sealed class UnsupportedLevelTests
     }
 
     private static void Append(SimulatedNode machine, (string Feature, short Level) level) =>
-        MetadataLogs.Append(
+        StoppedMetadataLog.Append(
             machine,
             level.Feature == "logcluster.version"
                 ? MetadataLogs.OwnLevel(level.Level)

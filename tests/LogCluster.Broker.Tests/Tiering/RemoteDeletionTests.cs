@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Support.Requests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -55,7 +56,7 @@ public sealed class RemoteDeletionTests
         using var cluster = Create(1);
         cluster.FillAndOffload(1);
         cluster.Stop(1);
-        MetadataLogs.Append(cluster.Machine(1), new RemoveTopicRecord { TopicId = cluster.Image.FindTopic(Name)!.Id });
+        StoppedMetadataLog.Append(cluster.Machine(1), new RemoveTopicRecord { TopicId = cluster.Image.FindTopic(Name)!.Id });
         cluster.Bucket.Faults = (_, isChange) => isChange ? BucketFault.Refuses : BucketFault.None;
         cluster.Start(1);
         cluster.Run(() => cluster.UntilAsync(() => cluster.StoreProblemOf(1).Contains("deleted topic t cannot", StringComparison.Ordinal)));

@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -27,7 +28,7 @@ public sealed class StoreIdentityTests
         if (!hasId)
         {
             // Kafka writes neither an id nor a marker.
-            MetadataLogs.Append(cluster.Machine(1), ConfigResource.AllBrokers.ToRecord(IdKey, null));
+            StoppedMetadataLog.Append(cluster.Machine(1), ConfigResource.AllBrokers.ToRecord(IdKey, null));
             cluster.Bucket.Markers.Clear();
         }
 

@@ -43,7 +43,7 @@ internal abstract class AmqpActor(ClusterWorkload workload, string name) : Retry
     {
         try
         {
-            var node = ClusterNodes.NameOf(nodeId ?? AnyNode());
+            var node = Cluster.NameOf(nodeId ?? AnyNode());
             var socket = await Network.ConnectAsync(new(node, AmqpClient.Port), CancellationToken.None);
             World.Trace($"{Name}: connected to {node}");
             await work(socket);

@@ -1,3 +1,5 @@
+using LogCluster.Protocol;
+
 namespace LogCluster.Simulation.Backups;
 
 /// <summary>The numbers that the source has acknowledged in each flow, with the times of their acknowledgements.</summary>
@@ -29,8 +31,17 @@ internal sealed class BackupLedger
 
     public int EventCount { get; set; }
 
+    /// <summary>The number of the next event to copy.</summary>
+    public int CopyCount { get; set; }
+
+    /// <summary>The last number that was published to the queues.</summary>
+    public int MessageCount { get; set; }
+
     /// <summary>The offset of the first attempt to copy each number.</summary>
     public Dictionary<(int Number, int Partition), long> FirstCopies { get; } = [];
+
+    /// <summary>Returns the committed offset of <see cref="Group"/>; 0 without one.</summary>
+    public static int PositionIn(RestorePoint point) => (int)(point.Positions.Find(position => position.Group == Group)?.Offset ?? 0);
 
     /// <summary>The last number of <see cref="Before"/>; -1 without one.</summary>
     public int LastBefore(string flow, long timeMs) =>
@@ -44,5 +55,25 @@ internal sealed class BackupLedger
         var numbers = _acknowledged.Where(one => one.Flow == flow && one.AtMs < timeMs).Select(one => one.Number).ToList();
         CheckedCount += numbers.Count;
         return numbers;
+    }
+
+    /// <summary>Returns how the offsets of a restore point contradict the transactions; null if they agree.</summary>
+    public string? FindMismatch(RestorePoint point, RestorePoint.SavedTopic copies)
+    {
+        var passed = PositionIn(point) - 1;
+        if (LastBefore(Copies, point.TimeMs) > passed)
+            return $"the point of {point.TimeMs} lacks the offset of an acknowledged transaction";
+        // The marker follows the copy.
+        return passed >= 0 && copies.Partitions.Exists(saved => saved.EndOffset <= FirstCopies[(passed, saved.Index)] + 1)
+            ? $"in the point of {point.TimeMs} the group is ahead of its committed copies"
+            : null;
+    }
+
+    /// <summary>Continues from the contents of a promoted standby, whose queues have been drained.</summary>
+    public void RewindTo(long timeMs, int eventCount, int copyCount)
+    {
+        (EventCount, CopyCount) = (eventCount, copyCount);
+        _acknowledged.RemoveAll(one => one.AtMs >= timeMs || one.Flow is Dead or Due);
+        FirstCopies.Keys.Where(key => key.Number >= copyCount).ToList().ForEach(key => FirstCopies.Remove(key));
     }
 }

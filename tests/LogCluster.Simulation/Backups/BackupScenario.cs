@@ -81,8 +81,9 @@ public static class BackupScenario
     private static void BackUp(ClusterWorkload workload, BackupLedger ledger)
     {
         var (world, nemesis) = (workload.World, Start(workload, faultCountMax: 3));
-        var application = new SourceApplication(workload, ledger);
-        world.RunUntil(application.Start(), WorkMax, "the first point");
+        world.RunUntil(new SourceApplication(workload, ledger).Start(), WorkMax, "the first commit");
+        _ = new PointAudit(workload, ledger).Start();
+        world.RunUntil(new PointWaiter(workload, "operator").Start(), WorkMax, "the first point");
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
         if (world.Random.Next(2) == 0)
             return;

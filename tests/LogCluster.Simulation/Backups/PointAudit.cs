@@ -37,12 +37,9 @@ internal sealed class PointAudit(ClusterWorkload workload, BackupLedger ledger) 
     {
         if (point.Topics.Find(topic => topic.Name == BackupLedger.Copies && topic.TimeMs == point.TimeMs) is not { } copies)
             return;
-        var passed = (int)(point.Positions.SingleOrDefault()?.Offset ?? 0) - 1;
-        if (ledger.LastBefore(BackupLedger.Copies, point.TimeMs) > passed)
-            throw World.Fail($"the point of {point.TimeMs} lacks the offset of an acknowledged transaction");
-        // The marker follows the copy.
-        if (passed >= 0 && copies.Partitions.Exists(saved => saved.EndOffset <= ledger.FirstCopies[(passed, saved.Index)] + 1))
-            throw World.Fail($"in the point of {point.TimeMs} the group is ahead of its committed copies");
+        if (ledger.FindMismatch(point, copies) is { } mismatch)
+            throw World.Fail(mismatch);
+        var passed = BackupLedger.PositionIn(point) - 1;
         foreach (var saved in copies.Partitions)
         {
             if (FindLastCommitted(copies, saved, $"{prefix}topics/{copies.Id}/") is { } last && last != passed)

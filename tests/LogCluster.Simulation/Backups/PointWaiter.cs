@@ -29,7 +29,7 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
         where TRequest : class, IMessage<TRequest>, new()
     {
         RpcResult<BackupResponse> result = default;
-        await RepeatAsync(BackupCoordinatorId, call.WriteRequest(request ?? new()), version: 0, response =>
+        await RepeatAsync(Cluster.FindFirstBroker, call.WriteRequest(request ?? new()), version: 0, response =>
         {
             result = call.ReadResponse(response);
             return result.Code == ErrorCode.InvalidRequest
@@ -38,6 +38,4 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
         });
         return result.Response!;
     }
-
-    private int BackupCoordinatorId() => Cluster.Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;
 }

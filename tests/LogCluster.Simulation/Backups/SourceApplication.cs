@@ -1,19 +1,43 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Sets up the flows of the <see cref="BackupLedger"/>, and completes when a restore point has them. They never end.</summary>
-internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger ledger) : PointWaiter(workload, "application")
+/// <summary>
+/// Starts or resumes the flows of the <see cref="BackupLedger"/>, and completes after the first commit. The flows continue.
+/// </summary>
+internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger ledger) : AmqpActor(workload, "application")
 {
+    private readonly Copier _copier = new(workload, ledger);
+
+    /// <summary>The factor by which the pauses between messages are longer, for a long scenario.</summary>
+    public int Slowdown { get; init; } = 1;
+
+    public override void Kill()
+    {
+        base.Kill();
+        _copier.Kill();
+    }
+
     protected override async Task RunAsync()
     {
-        await CreateAsync(BackupLedger.Events, 1, "delete");
-        await CreateAsync(BackupLedger.Latest, 1, "compact");
-        await CreateAsync(BackupLedger.Copies, 2, "delete");
+        var copyCount = ledger.CopyCount;
+        if (copyCount == 0)
+            await DeclareAsync();
+        _ = (ProduceAsync(), PublishAsync(), _copier.Start());
+        while (ledger.CopyCount == copyCount)
+            await Delay(100);
+    }
+
+    private async Task DeclareAsync()
+    {
+        await CreateTopicAsync(BackupLedger.Events, partitionCount: 1, Cluster.Ids.Count, ("cleanup.policy", "delete"));
+        await CreateTopicAsync(BackupLedger.Latest, partitionCount: 1, Cluster.Ids.Count, ("cleanup.policy", "compact"));
+        await CreateTopicAsync(BackupLedger.Copies, partitionCount: 2, Cluster.Ids.Count, ("cleanup.policy", "delete"));
         await RepeatAsync(async channel =>
         {
             await channel.DeclareExchangeAsync("letters", "fanout");
@@ -25,30 +49,11 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
                 new() { ["x-message-ttl"] = Random.Next(50, 1_000), ["x-dead-letter-exchange"] = "letters" }
             );
         });
-        var copier = new Copier(Shared, ledger);
-        _ = (ProduceAsync(), PublishAsync(), copier.Start(), new PointAudit(Shared, ledger).Start());
-        while (!copier.HasCommitted)
-            await Delay(100);
-        await base.RunAsync();
-    }
-
-    private async Task CreateAsync(string topic, int partitions, string policy)
-    {
-        var wanted = new CreateTopicsRequest.CreatableTopic
-        {
-            Name = topic,
-            NumPartitions = partitions,
-            ReplicationFactor = (short)Cluster.Ids.Count,
-            Configs = [new() { Name = "cleanup.policy", Value = policy }],
-        };
-        await RepeatAsync(AnyNode, new CreateTopicsRequest { Topics = [wanted] }, version: 7, _ =>
-            Cluster.Truth.Newest.FindTopic(topic) is null ? ErrorCode.UnknownTopicOrPartition : ErrorCode.None
-        );
     }
 
     private async Task ProduceAsync()
     {
-        for (var number = 0; ; number++, await Delay(Random.Next(100)))
+        for (var number = ledger.EventCount; ; number++, await Delay(Random.Next(100 * Slowdown)))
         {
             await ProduceAsync(PartitionsOf(BackupLedger.Events)[0], [new("", $"{number}")]);
             ledger.Add(BackupLedger.Events, number, NowMs);
@@ -60,12 +65,12 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
 
     private async Task PublishAsync()
     {
-        var number = 0;
         await RepeatAsync(async channel =>
         {
-            for (; ; await Delay(Random.Next(150)))
+            for (; ; await Delay(Random.Next(150 * Slowdown)))
             {
-                if (await channel.PublishAsync("", "expiring", $"{++number}"))
+                var number = ++ledger.MessageCount;
+                if (await channel.PublishAsync("", "expiring", $"{number}"))
                     ledger.Add(BackupLedger.Dead, number, NowMs);
                 if (
                     await channel.PublishAsync(
@@ -83,10 +88,6 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
     /// <summary>After any error it begins again as a new instance, which may copy an event twice.</summary>
     private sealed class Copier(ClusterWorkload workload, BackupLedger ledger) : RetryingClient(workload, BackupLedger.Group)
     {
-        private int _next;
-
-        public bool HasCommitted => _next > 0;
-
         protected override async Task RunAsync()
         {
             for (; ; ForgetCoordinators(), await Delay(Random.Next(20, 200)))
@@ -105,7 +106,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
         /// <summary>Returns the epoch of the next transaction.</summary>
         private async Task<short?> TryCopyAsync(long producerId, short epoch, bool commits)
         {
-            while (_next >= ledger.EventCount)
+            while (ledger.CopyCount >= ledger.EventCount)
                 await Delay(5);
             foreach (var id in PartitionsOf(BackupLedger.Copies))
             {
@@ -116,7 +117,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
                     BaseSequence = 0,
                     IsTransactional = true,
                 };
-                if (!await TryProduceAsync(id, TextRecord.Write(batch, NowMs, [new("", $"{(commits ? _next : -1)}")])))
+                if (!await TryProduceAsync(id, TextRecord.Write(batch, NowMs, [new("", $"{(commits ? ledger.CopyCount : -1)}")])))
                     return null;
             }
 
@@ -126,7 +127,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
                 GroupId = Name,
                 ProducerId = producerId,
                 ProducerEpoch = epoch,
-                Topics = [new() { Name = BackupLedger.Events, Partitions = [new() { CommittedOffset = _next + 1 }] }],
+                Topics = [new() { Name = BackupLedger.Events, Partitions = [new() { CommittedOffset = ledger.CopyCount + 1 }] }],
             };
             if (await AskAsync(GroupType, Name, offsets, version: 5) is not { Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None }] }] })
                 return null;
@@ -140,7 +141,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
             if (await AskAsync(TransactionType, Name, end, version: 5) is not { ErrorCode: ErrorCode.None } ended)
                 return null;
             if (commits)
-                ledger.Add(BackupLedger.Copies, _next++, NowMs);
+                ledger.Add(BackupLedger.Copies, ledger.CopyCount++, NowMs);
             return ended.ProducerEpoch;
         }
 
@@ -156,7 +157,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
             var response = await RepeatAsync(() => LeaderOf(id), request, version: 13, _ => ErrorCode.None);
             if (response.Responses[0].PartitionResponses[0] is not { ErrorCode: ErrorCode.None } appended)
                 return false;
-            ledger.FirstCopies.TryAdd((_next, id.Partition), appended.BaseOffset);
+            ledger.FirstCopies.TryAdd((ledger.CopyCount, id.Partition), appended.BaseOffset);
             return true;
         }
     }

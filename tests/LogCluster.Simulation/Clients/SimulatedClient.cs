@@ -60,9 +60,15 @@ internal abstract class ClientMachine(Workload workload, string name)
 
     protected long NowMs => Time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    public Task Start() => _machine.Run(RunAsync);
+    public Task Start() => Start(RunAsync);
+
+    /// <summary>Ends the client in the middle of its work.</summary>
+    public virtual void Kill() => _machine.Exit();
 
     protected abstract Task RunAsync();
+
+    /// <summary>Runs other work on the machine of this client.</summary>
+    protected Task Start(Func<Task> work) => _machine.Run(work);
 
     protected Task Delay(int milliseconds) => Task.Delay(TimeSpan.FromMilliseconds(milliseconds), Time);
 }

@@ -52,7 +52,7 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
             return CallGatewayAsync();
         if (!_connections.TryGetValue((node, isMetadata), out var connection))
             _connections[(node, isMetadata)] = connection = new PeerClient(Network, Name, Time);
-        return connection.SendAsync(SimulatedCluster.AddressOf(node), request, version, timeout);
+        return connection.SendAsync(Cluster.AddressOf(node), request, version, timeout);
 
         async Task<BrokerResponse<TResponse>> CallGatewayAsync()
         {
@@ -60,7 +60,7 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
             try
             {
                 return await gateway.Connection.SendAsync(
-                    new(ClusterNodes.NameOf(gateway.Node), ClusterNodes.GatewayPort),
+                    new(Cluster.NameOf(gateway.Node), ClusterNodes.GatewayPort),
                     request,
                     version,
                     timeout

@@ -233,11 +233,11 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
         if (!_busy.Add(id))
             return;
         foreach (var host in world.Nodes.Select(node => node.Name).ToList())
-            world.Links.Block(ClusterNodes.NameOf(id), host);
+            world.Links.Block(cluster.NameOf(id), host);
         cluster[id].Crash(powerLoss: true);
         await Delay(_random.Next(DownMsMin, DownMsMax));
         foreach (var host in world.Nodes.Select(node => node.Name).ToList())
-            world.Links.Open(ClusterNodes.NameOf(id), host);
+            world.Links.Open(cluster.NameOf(id), host);
         Launch(id);
         _busy.Remove(id);
     }

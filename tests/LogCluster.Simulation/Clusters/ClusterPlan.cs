@@ -30,6 +30,9 @@ internal sealed record ClusterPlan(
 
     private int InternalReplicationFactor => Math.Min(ReplicationFactor, Roles.Count);
 
+    /// <summary>The prefix of the host names and the cluster id, which distinguishes a second cluster in the same world.</summary>
+    public string Site { get; init; } = "";
+
     /// <summary>True if the journal makes records durable (flush.policy=group), and not a flush for each append.</summary>
     public bool FlushesInGroups { get; init; }
 

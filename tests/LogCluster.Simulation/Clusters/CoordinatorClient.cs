@@ -71,5 +71,5 @@ internal abstract class CoordinatorClient(ClusterWorkload workload, string name)
 
     /// <summary>The last response about the group may come from a node that has been replaced and does not know it yet.</summary>
     protected bool HasOutdatedCoordinator(string group) =>
-        !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
+        !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(Cluster.AddressOf(node));
 }

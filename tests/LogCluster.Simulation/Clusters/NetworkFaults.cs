@@ -57,11 +57,11 @@ internal sealed class NetworkFaults(SimulatedWorld world, SimulatedCluster clust
         async Task ChangeAsync(Action<string, string> change)
         {
             foreach (var (from, to) in isFirst[true])
-                change(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+                change(cluster.NameOf(from), cluster.NameOf(to));
             if (isFirst.Count > 1)
                 await delay(random.Next(OneDirectionMsMax));
             foreach (var (from, to) in isFirst[false])
-                change(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+                change(cluster.NameOf(from), cluster.NameOf(to));
         }
     }
 

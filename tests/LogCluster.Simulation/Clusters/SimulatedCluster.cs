@@ -26,7 +26,7 @@ internal sealed class SimulatedCluster
             MinInSync.OnImage(image);
         };
         Truth.ElectedUnclean = Losses.OnUncleanElection;
-        var voters = ClusterNodes.Voters(plan.Roles);
+        var voters = ClusterNodes.Voters(plan.Roles, plan.Site);
         for (var id = 1; id <= plan.Roles.Count; id++)
             _nodes[id] = Make(id, voters, bug);
     }
@@ -47,7 +47,9 @@ internal sealed class SimulatedCluster
 
     public SimulatedBroker this[int id] => _nodes[id];
 
-    public static PeerAddress AddressOf(int id) => new(ClusterNodes.NameOf(id), ClusterNodes.BrokerPort);
+    public string NameOf(int id) => ClusterNodes.NameOf(id, Plan.Site);
+
+    public PeerAddress AddressOf(int id) => new(NameOf(id), ClusterNodes.BrokerPort);
 
     public IReadOnlyList<PeerAddress> Addresses => [.. Ids.Select(AddressOf)];
 
@@ -57,10 +59,11 @@ internal sealed class SimulatedCluster
             id,
             Plan.Roles[id - 1],
             voters,
-            [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. bug.Settings]
+            [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. bug.Settings],
+            Plan.Site
         );
         var probe = bug.Probe(id);
-        return new SimulatedBroker(World, ClusterNodes.NameOf(id), config, bug.OnDisk?.Invoke())
+        return new SimulatedBroker(World, NameOf(id), config, bug.OnDisk?.Invoke())
         {
             Probe = probe with
             {
@@ -85,6 +88,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>The leader of the partition in the newest metadata; -1 without one.</summary>
     public int LeaderOf(Uuid topic, int partition) => Truth.Find(topic, partition)?.Leader.Value ?? -1;
+
+    /// <summary>Returns the unfenced broker with the lowest id, which coordinates backups and the standby.</summary>
+    public int FindFirstBroker() => Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;
 
     /// <summary>A node that leads some partition; any node if there is none.</summary>
     public int AnyLeader(Random random)

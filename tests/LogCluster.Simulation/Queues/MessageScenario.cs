@@ -20,11 +20,12 @@ internal static class MessageScenario
         string[] topics,
         ClusterFault[] excluded,
         params (string Key, string Value)[] settings
-    )
+    ) => Create(world, probe, Plan(world.Random, topics, excluded, settings));
+
+    public static ClusterPlan Plan(Random random, string[] topics, ClusterFault[] excluded, params (string Key, string Value)[] settings)
     {
-        var (random, history) = (world.Random, new ClusterHistory(world));
         var plan = TransactionPlan.Of(random, nodes: random.Next(2) == 0 || settings.Contains(ClusterNodes.WithGateway[0]) ? 3 : 1).Cluster;
-        plan = plan with
+        return plan with
         {
             Topics = [.. topics.Select(name => plan.Topics[0] with { Name = name, PartitionCount = random.Next(1, 3) })],
             Faults = [.. plan.Faults.Except(excluded)],
@@ -36,6 +37,11 @@ internal static class MessageScenario
                 .. settings,
             ],
         };
+    }
+
+    public static ClusterWorkload Create(SimulatedWorld world, NodeProbe probe, ClusterPlan plan)
+    {
+        var history = new ClusterHistory(world);
         var cluster = new SimulatedCluster(world, history, plan, new() { Probe = _ => probe });
         return new(cluster, new Workload(world, history, cluster.Addresses));
     }

@@ -23,6 +23,20 @@ internal abstract class RetryingClient(ClusterWorkload workload, string name) : 
 
     protected int LeaderOf(TopicIdPartition id) => Cluster.LeaderOf(id.TopicId, id.Partition) is > 0 and var leader ? leader : AnyNode();
 
+    protected Task CreateTopicAsync(string topic, int partitionCount, int replicaCount, params (string Key, string Value)[] settings)
+    {
+        var wanted = new CreateTopicsRequest.CreatableTopic
+        {
+            Name = topic,
+            NumPartitions = partitionCount,
+            ReplicationFactor = (short)replicaCount,
+            Configs = [.. settings.Select(one => new CreateTopicsRequest.CreatableTopicConfig { Name = one.Key, Value = one.Value })],
+        };
+        return RepeatAsync(AnyNode, new CreateTopicsRequest { Topics = [wanted] }, version: 7, _ =>
+            Cluster.Truth.Newest.FindTopic(topic) is null ? ErrorCode.UnknownTopicOrPartition : ErrorCode.None
+        );
+    }
+
     protected Task ConfigureAsync(sbyte type, string resource, params (string Key, object Value)[] settings)
     {
         var request = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = type, ResourceName = resource }] };

@@ -22,7 +22,7 @@ internal abstract class RocketMqActor(ClusterWorkload workload, string name) : R
             try
             {
                 var channel = await Network.ConnectAsync(
-                    SimulatedCluster.AddressOf(AnyNode()) with
+                    Cluster.AddressOf(AnyNode()) with
                     {
                         Port = RocketMqClient.Port,
                     },

@@ -13,6 +13,7 @@ using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
 using LogCluster.Simulation.Registrations;
 using LogCluster.Simulation.RocketMq;
+using LogCluster.Simulation.Standbys;
 using LogCluster.Simulation.Transactions;
 
 namespace LogCluster.Simulation.Scenarios;
@@ -48,6 +49,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Bugs]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Bugs]),
+        new("standby", StandbyScenario.Run, [.. StandbyScenario.Bugs]),
         new("clocks", ClockScenario.Run, [ClockScenario.Bug]),
         new("schemas", SchemaScenario.Run, [.. SchemaScenario.Bugs]),
         new("quorum", QuorumScenario.Run, [.. QuorumBugList.Names]),

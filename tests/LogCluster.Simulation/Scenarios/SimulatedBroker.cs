@@ -101,7 +101,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public NodeBudgets? Budgets => _node?.Budgets;
 
-    public IEnumerable<PartitionLog> Logs => _node?.Replicas?.Partitions.All.Select(partition => partition.Log) ?? [];
+    public IReadOnlyList<Partition> Replicas => _node?.Replicas?.Partitions.All ?? [];
+
+    public IEnumerable<PartitionLog> Logs => Replicas.Select(partition => partition.Log);
 
     public bool IsActiveController => IsUp && _node!.IsActiveController;
 
