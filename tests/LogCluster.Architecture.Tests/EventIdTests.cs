@@ -59,6 +59,7 @@ public sealed partial class EventIdTests
         "Remote",
         "Request",
         "Resource",
+        "Role",
         "Transaction",
         "Unit",
         "Version",

@@ -121,7 +121,9 @@ public sealed class StandbyService
         }
     }
 
-    /// <summary>Runs work once in each standby epoch that requires it, and cancels the work when that epoch or the requirement ends.</summary>
+    /// <summary>
+    /// Runs work once in each standby epoch that requires it, and cancels the work when that epoch or the requirement ends.
+    /// </summary>
     private Task RunEpochsAsync(string name, Func<StandbyState, bool> applies, Func<StandbyState, CancellationToken, Task> work) =>
         _node.Backup.Runtime.Loops.RunAsync(name, async () =>
         {

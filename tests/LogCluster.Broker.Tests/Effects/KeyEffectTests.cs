@@ -46,6 +46,10 @@ public sealed class KeyEffectTests
                 "logcluster.backup.fingerprint",
             ]
         ),
+        (
+            "LogCluster.Broker.Tests/Standbys/StandbyAccessTests.cs",
+            ["logcluster.standby.state", "logcluster.standby.source.credentials", "standby.copy"]
+        ),
         ("LogCluster.Broker.Tests/Backups/RestoreComparisonTests.cs", ["restore.origin"]),
         ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
         (

@@ -87,7 +87,9 @@ public sealed class StandbyAccessTests
                 );
                 Assert.All(deleted.Responses, one => Assert.Equal(ErrorCode.PolicyViolation, one.ErrorCode));
                 Assert.Equal(ErrorCode.PolicyViolation, await west.AlterAsync(ConfigResource.Topic(Name), ("cleanup.policy", "compact")));
-                Assert.Equal(ErrorCode.InvalidConfig, await west.AlterAsync(ConfigResource.AllBrokers, (StandbyKeys.State, "")));
+                foreach (var key in (string[])["logcluster.standby.state", "logcluster.standby.source.credentials"])
+                    Assert.Equal(ErrorCode.InvalidConfig, await west.AlterAsync(ConfigResource.AllBrokers, (key, "AAAA")));
+                Assert.Equal(ErrorCode.InvalidConfig, await east.AlterAsync(ConfigResource.Topic(Name), ("standby.copy", "forged")));
                 var points = Requests.Fetch(12, SystemTopic.SyncPoints.Name, Uuid.Zero, 0);
                 Assert.Equal(ErrorCode.NotLeaderOrFollower, (await kafka.CallAsync(points, version: 12)).Only().ErrorCode);
                 await kafka.FindCoordinatorAsync("g");

@@ -37,6 +37,8 @@ public sealed class GoldenTests
             typeof(QueueOutline),
             typeof(DeclaredNotes),
             typeof(RestorePoint),
+            typeof(StandbyState),
+            typeof(SourceConfig),
             typeof(GroupNotes),
             typeof(TrafficReport),
             typeof(OffsetChangeKey),

@@ -44,6 +44,8 @@ public sealed class ReferencePageTests
         ),
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
+        ("", ["standby.ready", "standby.sync.point.age", "standby.lag.limit", "standby.remaining.offsets"]),
+        ("topic", ["standby.topic.blocked"]),
         ("cause, topic", ["log.removals"]),
         ("", ["rocketmq.connections", "rocketmq.messages.received", "rocketmq.messages.delivered"]),
         ("request, result", ["rocketmq.requests"]),

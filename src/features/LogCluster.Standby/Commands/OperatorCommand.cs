@@ -116,7 +116,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         var report = ReportOn(next.Role == StandbyRole.Fenced ? next : state);
         if (next.Role == StandbyRole.None && state.Role == StandbyRole.Fenced)
             report.Notes.Add(
-                "Warning: if a standby of this cluster was promoted, both clusters then accept writes, and a failback discards those of one."
+                "Warning: if a standby of this cluster was promoted, both clusters then accept writes, "
+                    + "and a failback discards those of one."
             );
         return CommitAsync(report, next);
     }

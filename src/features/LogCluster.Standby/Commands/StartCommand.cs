@@ -145,7 +145,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var conflicts = adopted.FindAll(topic => point.Find(topic.Name) is not { } saved || !RejoinPlanner.AreRelated(topic, saved, image));
         if (conflicts.Count > 0)
             throw new InvalidDataException(
-                $"these topics exist in this cluster, but share no history with the source: {Excerpt.OfNames(conflicts.ConvertAll(topic => topic.Name))}; delete them or their queues, or use --exclude"
+                "these topics exist in this cluster, but share no history with the source: "
+                    + $"{Excerpt.OfNames(conflicts.ConvertAll(topic => topic.Name))}; delete them or their queues, or use --exclude"
             );
         foreach (var topic in point.Topics.Where(topic => image.FindTopic(topic.Name) is null))
         {
@@ -161,7 +162,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         );
         if (tiered.Count > 0 && !BucketSettings.IsServed(node.Backup.Config))
             _report.Notes.Add(
-                $"This cluster has no tiered storage, so all of {Excerpt.OfNames(tiered.ConvertAll(topic => topic.Name))} must fit on its disks."
+                "This cluster has no tiered storage, "
+                    + $"so all of {Excerpt.OfNames(tiered.ConvertAll(topic => topic.Name))} must fit on its disks."
             );
         if (point.Topics is [])
             _report.Notes.Add("Warning: the source has no topic that the patterns select and that its user may describe.");
@@ -191,7 +193,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             && (await source.ReadStateAsync()).Role == StandbyRole.Fenced
         )
             throw new InvalidDataException(
-                "the source is fenced, so this cluster seems to be the primary; run the command in the other cluster, or add --force to discard the newer records"
+                "the source is fenced, so this cluster seems to be the primary; "
+                    + "run the command in the other cluster, or add --force to discard the newer records"
             );
         _report.Topics.AddRange(
             point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))
@@ -201,7 +204,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             && node.SelectedBy(state).Select(topic => topic.Name).Where(name => !Next.Selects(name)).ToList() is [_, ..] dropped
         )
             _report.Notes.Add(
-                $"Warning: the patterns no longer select {Excerpt.OfNames(dropped)}, which this cluster {(state.IsFollowing() ? "deletes" : "unfences")}."
+                $"Warning: the patterns no longer select {Excerpt.OfNames(dropped)}, "
+                    + $"which this cluster {(state.IsFollowing() ? "deletes" : "unfences")}."
             );
     }
 

@@ -27,7 +27,9 @@ internal sealed class CopiedLog(Partition partition, LeaderEpoch epoch, SourcePa
     /// <summary>The monotonic time before which the log is not fetched.</summary>
     public long RetryAtMs { get; private set; } = long.MinValue;
 
-    /// <summary>The log end offset before the last append. Followers must reach it before the next fetch, or they would leave the ISR.</summary>
+    /// <summary>
+    /// The log end offset before the last append. Followers must reach it before the next fetch, or they would leave the ISR.
+    /// </summary>
     public long AwaitedOffset { get; set; }
 
     /// <summary>The monotonic time of the last fetch into the empty log; null if the log had records from the start.</summary>

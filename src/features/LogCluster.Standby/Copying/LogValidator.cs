@@ -50,7 +50,9 @@ internal sealed class LogValidator(StandbyContext node, SourceClient source, Pee
             });
     }
 
-    /// <summary>Fetches the header of the one batch at an offset; null if the source returns none. Also returns its high watermark.</summary>
+    /// <summary>
+    /// Fetches the header of the one batch at an offset; null if the source returns none. Also returns its high watermark.
+    /// </summary>
     public async Task<(RecordBatchHeader? Batch, long HighWatermark)> ProbeAsync(CopiedLog log, long offset)
     {
         var wanted = new FetchRequest.FetchPartition

@@ -180,7 +180,8 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         return length > 0 || status == BatchReadStatus.Incomplete
             ? (records[..length], nextOffset)
             : throw new IOException(
-                $"the batch at offset {nextOffset} of source partition {log.Source.Id.Partition} is corrupt, or has a format before Kafka 0.11"
+                $"the batch at offset {nextOffset} of source partition {log.Source.Id.Partition} is corrupt, "
+                    + "or has a format before Kafka 0.11"
             );
     }
 
@@ -197,7 +198,9 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         return reported is not null && local.Config.Compacts && isRecent && !local.View.IsEmpty ? local.Marks.Current : reported;
     }
 
-    /// <summary>Detects compacted logs that end in a gap. Only a fetch of one partition tells a gap from a batch that did not fit.</summary>
+    /// <summary>
+    /// Detects compacted logs that end in a gap. Only a fetch of one partition tells a gap from a batch that did not fit.
+    /// </summary>
     private async Task FindEmptyEndsAsync()
     {
         var stalled = _fetched.Values.FirstOrDefault(one =>

@@ -72,7 +72,9 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         }
     }
 
-    /// <summary>Finds records that only the source still has. Expired ones do not count, because each cluster deletes its own segments.</summary>
+    /// <summary>
+    /// Finds records that only the source still has. Expired ones do not count, because each cluster deletes its own segments.
+    /// </summary>
     private async Task<string?> FindMissingStartAsync(SavedTopic saved, List<LogPair> pairs)
     {
         const string Reason = "it lacks old records that the source still has";

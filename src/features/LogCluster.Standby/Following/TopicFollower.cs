@@ -13,7 +13,9 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
 {
     private StandbyState State => source.State;
 
-    /// <summary>Follows all topics. Throws <see cref="InvalidDataException"/>, and changes nothing, if the source was reinstalled.</summary>
+    /// <summary>
+    /// Follows all topics. Throws <see cref="InvalidDataException"/>, and changes nothing, if the source was reinstalled.
+    /// </summary>
     public async Task RunAsync(IndexedPoint? stored)
     {
         var (image, topics) = (node.Image, node.SelectedBy(State));
@@ -25,7 +27,8 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
         var present = point.Topics.Select(topic => topic.Id).Concat(point.Sync.InternalTopicIds).ToHashSet();
         if (known.Count > 0 && !present.Overlaps(known.Concat(stored?.Sync.InternalTopicIds ?? [])))
             throw new InvalidDataException(
-                "the source has none of the copied topics, so it may have lost its data; run logctl standby failover, resync --force or stop"
+                "the source has none of the copied topics, so it may have lost its data; "
+                    + "run logctl standby failover, resync --force or stop"
             );
         await topics
             .Where(topic => point.Find(topic.Name) is null)

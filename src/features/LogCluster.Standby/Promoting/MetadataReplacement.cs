@@ -29,7 +29,9 @@ internal sealed class MetadataReplacement(StandbyContext node, StandbyState stat
                 or ConfigRecord { Value: null }
         || CatalogEntry.In(record).Any(entry => entry.IsRemoval);
 
-    /// <summary>Returns the access changes. Users are removed first and added last, so that none has wrong permissions in between.</summary>
+    /// <summary>
+    /// Returns the access changes. Users are removed first and added last, so that none has wrong permissions in between.
+    /// </summary>
     public List<IMetadataRecord> FindAccessChanges()
     {
         if (!state.WithUsers || !point.HasUsers)

@@ -44,7 +44,9 @@ internal static class PromotionPlanner
         return plan;
     }
 
-    /// <summary>Returns the part of the sync point that has copies. Topic settings are applied continuously, so the local ones are newer.</summary>
+    /// <summary>
+    /// Returns the part of the sync point that has copies. Topic settings are applied continuously, so the local ones are newer.
+    /// </summary>
     private static RestorePoint PointOf(Assessment assessment, IndexedPoint stored)
     {
         var point = StandbyContext.CopyOf(stored.Sync.Point);

@@ -25,7 +25,8 @@ internal static partial class StandbyEvents
     [LoggerMessage(
         EventId = EventIds.StandbyLogTruncated,
         Level = LogLevel.Warning,
-        Message = "Truncated the standby's {Partition} from offset {From} to {Offset}. The records are kept as *.log.truncated in {Directory}"
+        Message = "Truncated the standby's {Partition} from offset {From} to {Offset}. "
+            + "The records are kept as *.log.truncated in {Directory}"
     )]
     public static partial void LogStandbyLogTruncated(
         this ILogger logger,

@@ -25,7 +25,9 @@ internal sealed class SourceClient : IDisposable
     private readonly ConcurrentDictionary<int, PeerAddress> _brokers = new();
     private volatile int _rotation;
 
-    /// <summary>Creates a client without connecting. Throws <see cref="InvalidDataException"/> for an invalid address or property.</summary>
+    /// <summary>
+    /// Creates a client without connecting. Throws <see cref="InvalidDataException"/> for an invalid address or property.
+    /// </summary>
     public SourceClient(StandbyContext node, StandbyState state, SourceConfig? config = null)
     {
         config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));

@@ -3,7 +3,9 @@ using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Standby.Steps;
 
-/// <summary>Sends <see cref="LeaderSteps"/> to the partition leaders of this cluster. Throws <see cref="IOException"/>. Thread-safe.</summary>
+/// <summary>
+/// Sends <see cref="LeaderSteps"/> to the partition leaders of this cluster. Throws <see cref="IOException"/>. Thread-safe.
+/// </summary>
 internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
 {
     private const int LogsPerQuery = 5_000;
@@ -47,7 +49,9 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
         }
     }
 
-    /// <summary>Sends the offsets of a sync point to all brokers. A broker that misses them retains its records until the next round.</summary>
+    /// <summary>
+    /// Sends the offsets of a sync point to all brokers. A broker that misses them retains its records until the next round.
+    /// </summary>
     public Task ReleaseAsync(List<LogOffset> logs) => node.Backup.LiveBrokers.ForEachAsync(int.MaxValue, async broker =>
         {
             try

@@ -11,7 +11,9 @@ using LogCluster.Storage;
 
 namespace LogCluster.Standby.Steps;
 
-/// <summary>Serves the coordinator's steps on this broker's logs. All are idempotent, and throw <see cref="IOException"/>. Thread-safe.</summary>
+/// <summary>
+/// Serves the coordinator's steps on this broker's logs. All are idempotent, and throw <see cref="IOException"/>. Thread-safe.
+/// </summary>
 internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
 {
     /// <summary>The time after which a search returns its progress, so that a long log causes no RPC timeout.</summary>

@@ -7,7 +7,9 @@ using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Standby.Steps;
 
-/// <summary>Serves the calls that a standby sends to any broker of its source. The source stores nothing but its fence. Thread-safe.</summary>
+/// <summary>
+/// Serves the calls that a standby sends to any broker of its source. The source stores nothing but its fence. Thread-safe.
+/// </summary>
 internal sealed class SourceService(StandbyContext node)
 {
     private readonly CommitPause _pause = new(node.Backup, node.Steps);
@@ -47,7 +49,9 @@ internal sealed class SourceService(StandbyContext node)
         };
     }
 
-    /// <summary>Reads, sets or lifts a standby's fence. An operator's fence already covers all topics, and only an operator lifts it.</summary>
+    /// <summary>
+    /// Reads, sets or lifts a standby's fence. An operator's fence already covers all topics, and only an operator lifts it.
+    /// </summary>
     public async Task<StandbyState> FenceAsync(FenceSourceRequest request, RpcContext context)
     {
         var state = await RequirePrimaryAsync(request.ClusterId);

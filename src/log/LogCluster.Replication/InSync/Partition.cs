@@ -184,7 +184,9 @@ public sealed class Partition
         SignalChange();
     }
 
-    /// <summary>Begins a promoted leader's own epoch in the log, so that consumers find where the source's history ends (KIP-320).</summary>
+    /// <summary>
+    /// Begins a promoted leader's own epoch in the log, so that consumers find where the source's history ends (KIP-320).
+    /// </summary>
     private void Promote()
     {
         lock (_lock)

@@ -53,8 +53,8 @@ public static class BackupKeys
         patterns.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, topic, ignoreCase: false));
 
     /// <summary>
-    /// Preserves the backup, restore and standby settings during AlterConfigs, which removes all keys that it does not list. Losing them would stop
-    /// a backup or expire restored records.
+    /// Preserves the backup, restore and standby settings during AlterConfigs, which removes all keys that it does not list. Losing them
+    /// would stop a backup or expire restored records.
     /// </summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
     {

@@ -195,7 +195,8 @@ internal static class StandbyCommands
                 StandbyOutput.Conclude(
                     context,
                     report,
-                    $"{(request.Execute ? "This cluster now" : "After this change, the cluster")} {effect} writes to {StandbyOutput.CountOf(report)}."
+                    $"{(request.Execute ? "This cluster now" : "After this change, the cluster")} {effect} writes to "
+                        + $"{StandbyOutput.CountOf(report)}."
                 )
         );
     }

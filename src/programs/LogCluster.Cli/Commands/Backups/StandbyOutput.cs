@@ -54,7 +54,8 @@ internal static class StandbyOutput
         if (report.PointTimeMs >= 0)
             Say(
                 context,
-                $"The last sync point is {Units.Duration(report.PointAgeMs / 1000.0)} old. A failover now loses at most the writes since {TimeText.ToIso(report.PointTimeMs)}"
+                $"The last sync point is {Units.Duration(report.PointAgeMs / 1000.0)} old. "
+                    + $"A failover now loses at most the writes since {TimeText.ToIso(report.PointTimeMs)}"
                     + (report.Topics.Exists(topic => topic.Problem.Length > 0) ? ", except in the topics with a problem." : ".")
             );
         Conclude(context, report, [.. report.Problems, report.IsReady ? null : RemainderOf(report), RetryOf(report)]);
@@ -104,7 +105,8 @@ internal static class StandbyOutput
             context,
             !outcome.IsDecided ? RoleOf(report.State)
                 : outcome.IsSwitchover ? "Move the clients to this cluster now."
-                : "Unless this is a drill, move the clients to this cluster, and keep them away from the source. When a LogCluster source returns, run there: logctl standby fence --execute"
+                : "Unless this is a drill, move the clients to this cluster, and keep them away from the source. "
+                    + "When a LogCluster source returns, run there: logctl standby fence --execute"
         );
         return outcome is { IsDecided: true, Problems: [] } ? ExitCode.Done : ExitCode.Failed;
     }
@@ -124,14 +126,16 @@ internal static class StandbyOutput
             var origin =
                 outcome.PointTimeMs < 0 ? "without a sync point."
                 : outcome.IsSwitchover ? $"from the final sync point of {TimeText.ToIso(outcome.PointTimeMs)}."
-                : $"from the sync point of {TimeText.ToIso(outcome.PointTimeMs)}. Kept {Plural.Of(outcome.KeptOffsets, "later record")}; any other later writes are lost.";
+                : $"from the sync point of {TimeText.ToIso(outcome.PointTimeMs)}. Kept {Plural.Of(outcome.KeptOffsets, "later record")}; "
+                    + "any other later writes are lost.";
             Say(context, $"Promoted {CountOf(outcome.TopicCount, outcome.QueueCount)} {origin}");
         }
 
         if (outcome.DiscardedOffsets > 0)
             Say(
                 context,
-                $"Discarded {Plural.Of(outcome.DiscardedOffsets, "record")} to keep transactions whole, and saved them as *.log.truncated in the log directories."
+                $"Discarded {Plural.Of(outcome.DiscardedOffsets, "record")} to keep transactions whole, "
+                    + "and saved them as *.log.truncated in the log directories."
             );
         foreach (var sentence in outcome.Notes.Concat(outcome.Problems.Select(problem => $"Problem: {problem}")))
             Say(context, sentence);
@@ -149,7 +153,8 @@ internal static class StandbyOutput
     {
         var topics = report.Topics.FindAll(topic => topic.Status != CopyStatus.Blocked);
         return topics.Sum(topic => topic.LagOffsets) is > 0 and var count
-            ? $"Copied {Units.Size(topics.Sum(topic => topic.SizeBytes))}; {Plural.Of(count, "offset")} and about {Units.Size(topics.Sum(topic => topic.RemainingBytes))} remain."
+            ? $"Copied {Units.Size(topics.Sum(topic => topic.SizeBytes))}; "
+                + $"{Plural.Of(count, "offset")} and about {Units.Size(topics.Sum(topic => topic.RemainingBytes))} remain."
             : null;
     }
 
@@ -161,7 +166,8 @@ internal static class StandbyOutput
             StandbyRole.Following => $"Following {SourceOf(state)}.",
             StandbyRole.Switching => $"Switching over from {SourceOf(state)}.",
             StandbyRole.Cancelling =>
-                "A switchover has failed. The source may reject writes until this cluster reaches it, or until you run there: logctl standby unfence --execute",
+                "A switchover has failed. The source may reject writes until this cluster reaches it, or until you run there: "
+                    + "logctl standby unfence --execute",
             _ => "This cluster is being promoted.",
         };
 }
