@@ -81,7 +81,7 @@ internal sealed class RocketMqNode : ISessionProtocol
     private TransactionHandler AddProducerRequests()
     {
         var store = new MessageStore(Node, _topics, _provisioner);
-        var retries = new RetryHandler(Node, _topics, _provisioner, _reader, store, _coordinator, _groups);
+        var retries = new RetryHandler(_topics, _provisioner, _reader, store, _coordinator, _groups);
         var transactions = new TransactionHandler(Node, _topics, store, _clients);
         var replies = new ReplyHandler(Node, _clients);
         var sends = new SendHandler(Node, _topics, _provisioner, store, retries, transactions, replies);

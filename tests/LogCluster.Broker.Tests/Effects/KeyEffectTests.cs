@@ -124,6 +124,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/RocketMq/RocketMqRequests.cs", ["rocketmq.listeners"]),
         ("LogCluster.Broker.Tests/RocketMq/DeliveryTests.cs", ["rocketmq.managed"]),
+        ("LogCluster.Broker.Tests/RocketMq/FailedMessageAccessTests.cs", ["rocketmq.source.topics"]),
         (
             "LogCluster.Broker.Tests/RocketMq/RouteTests.cs",
             ["rocketmq.advertised.address", "rocketmq.broker.listeners", "rocketmq.cluster.name"]

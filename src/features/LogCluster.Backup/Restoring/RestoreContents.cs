@@ -107,7 +107,7 @@ internal sealed class RestoreContents
         where hasTiering || !IsOfTiering(setting.Name)
         // A copy of a retry or dead-letter topic under an ordinary name is an ordinary topic.
         where
-            setting.Name != RocketMqTopics.ManagedKey
+            setting.Name is not (RocketMqTopics.ManagedKey or RocketMqTopics.SourcesKey)
             || RocketMqTopics.OwnerOf(NameOf(topic))?.Type == RocketMqTopics.OwnerOf(topic.Name)?.Type
         select setting;
 

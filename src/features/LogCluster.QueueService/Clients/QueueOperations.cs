@@ -325,6 +325,8 @@ internal sealed class QueueOperations(ClientSession session)
         var fault =
             image.IsExchange(name) ? "is an exchange"
             : QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
+            // Its permissions change with its source topics, but queues repeat their checks only when the ACLs change.
+            : RocketMqResources.OwnerOf(name, image) is not null ? "is managed for RocketMQ clients"
             : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
                 ? "has several partitions, so it cannot have a single active consumer"
             : null;

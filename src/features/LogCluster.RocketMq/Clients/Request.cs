@@ -36,11 +36,12 @@ internal sealed class Request(RocketMqContext node, RemotingClient client, Comma
     /// <summary>Checks a permission. Throws <see cref="RemotingException"/> with the missing ACL.</summary>
     public void Require(AclOperation operation, Resource resource)
     {
-        if (Access.Check(operation, resource) is not null)
-            throw new RemotingException(
-                ResponseCode.NoPermission,
-                $"{Sender.Caller.Principal} may not {AclWords.Of(operation)} {resource}."
-            );
+        if (Access.Check(operation, resource) is null)
+            return;
+        var denial = $"{Sender.Caller.Principal} may not {AclWords.Of(operation)} {resource}.";
+        if (resource.Type == ResourceType.Topic && RocketMqTopics.GroupOf(resource.Name) is not null)
+            denial += $" Its messages require READ on its group, and on each topic in its setting {RocketMqTopics.SourcesKey}.";
+        throw new RemotingException(ResponseCode.NoPermission, denial);
     }
 
     /// <summary>Returns the Kafka name of the group in a field, after one of the checks in <see cref="GroupAccess"/>.</summary>

@@ -2,7 +2,6 @@ using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Partitions;
-using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;
 using LogCluster.RocketMq.Wire;
 
@@ -13,7 +12,6 @@ namespace LogCluster.RocketMq.Handlers;
 /// After the last attempt, it goes to the group's dead-letter topic. The response follows when the copy is stored.
 /// </summary>
 internal sealed class RetryHandler(
-    RocketMqContext node,
     TopicDirectory topics,
     TopicProvisioner provisioner,
     QueueReader reader,
@@ -102,7 +100,7 @@ internal sealed class RetryHandler(
     /// <param name="level">The delay level of the retry; 0 for no delay, and null for a dead letter.</param>
     private async Task<long> StoreAsync(Request request, string group, Message message, int? level)
     {
-        var source = message[PropertyNames.RetryTopic] is { } name ? node.Image.FindTopic(Names.KafkaTopic(name)) : null;
+        var source = message[PropertyNames.RetryTopic] is { } name ? Names.KafkaTopic(name) : null;
         // A dead letter requires the retry topic too, because a redrive sends it there.
         var retries = await provisioner.OfGroupAsync(request, group + RocketMqTopics.RetrySuffix, source);
         if (level > 0)

@@ -51,28 +51,24 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
             ? await CreateAsync(request, name, Math.Clamp(queueCount, 1, DefaultQueuesMax))
         : throw TopicDirectory.NotFound(name);
 
-    /// <summary>Returns a retry or dead-letter topic that the caller may write to.</summary>
-    /// <param name="source">The topic whose durability a new topic inherits; null for the cluster defaults.</param>
-    public async ValueTask<TopicImage> OfGroupAsync(Request request, string name, TopicImage? source)
+    /// <summary>Returns a retry or dead-letter topic that the caller may write to, once it lists the source of the next message.</summary>
+    /// <param name="source">The topic of the failed message, whose durability a new topic inherits; null if there is none.</param>
+    public async ValueTask<TopicImage> OfGroupAsync(Request request, string name, string? source)
     {
-        if (topics.Find(request, name, AclOperation.Write) is { } found)
-            return found;
-        lock (_creating)
+        var found = topics.Find(request, name, AclOperation.Write);
+        var sources = SourcesFor(request, RocketMqTopics.GroupOf(name)!, source);
+        if (found is null)
         {
-            if (
-                !_creating.ContainsKey(name)
-                && !_mutations.TrySpend(new(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId), partitions: 1)
-            )
-                throw RemotingException.Of(
-                    ErrorCode.ThrottlingQuotaExceeded,
-                    $"create the topic {name}",
-                    "the user has exceeded its controller_mutation_rate quota"
-                );
+            SpendMutation(request, name);
+            var original = source is null ? null : node.Image.FindTopic(source);
+            await CreateOnceAsync(PlanManaged(name, original, (RocketMqTopics.SourcesKey, string.Join(',', sources))), sender: null);
+            // Somebody else may have created the topic.
+            found = topics.Find(request, name, AclOperation.Write) ?? throw TopicDirectory.NotFound(name);
         }
 
-        await CreateOnceAsync(PlanManaged(name, source), sender: null);
-        // Somebody else may have created an ordinary topic of this name.
-        return topics.Find(request, name, AclOperation.Write) ?? throw TopicDirectory.NotFound(name);
+        if (RocketMqResources.OwnerOf(name, node.Image) is not null && !ListsSources(name, sources, node.Image))
+            await AddSourcesAsync(request, name, sources);
+        return found;
     }
 
     /// <summary>Returns the exchange of a topic. The caller has checked WRITE on that topic.</summary>
@@ -98,6 +94,83 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
                 ResponseCode.SystemError,
                 $"Cannot delay the message, because a client has created the topic {name}. Delete that topic."
             );
+    }
+
+    private static bool ListsSources(string name, List<string> sources, MetadataImage image) =>
+        !sources.Except(RocketMqResources.SourcesOf(name, image), StringComparer.Ordinal).Any();
+
+    /// <summary>
+    /// Returns the sources of both topics of a group, because messages move between them, and those of one more message. The caller
+    /// requires READ on the new sources, or it would lose access to its earlier retries.
+    /// </summary>
+    private List<string> SourcesFor(Request request, string group, string? source)
+    {
+        var known = ListedBy(group + RocketMqTopics.RetrySuffix)
+            .Union(ListedBy(group + RocketMqTopics.DeadLetterSuffix), StringComparer.Ordinal)
+            .ToList();
+        var ofMessage =
+            source is null ? []
+            : RocketMqTopics.GroupOf(source) is null ? [source]
+            : ListedBy(source);
+        var added = ofMessage.Except(known, StringComparer.Ordinal).ToList();
+        added.ForEach(topic => request.Require(AclOperation.Read, Resource.Topic(topic)));
+        return [.. known, .. added];
+
+        IEnumerable<string> ListedBy(string topic) => RocketMqResources.SourcesOf(topic, node.Image);
+    }
+
+    private async Task AddSourcesAsync(Request request, string name, List<string> sources)
+    {
+        SpendMutation(request, name);
+        var change = new IncrementalAlterConfigsRequest.AlterableConfig
+        {
+            Name = RocketMqTopics.SourcesKey,
+            ConfigOperation = (sbyte)ConfigOperation.Append,
+            Value = string.Join(',', sources),
+        };
+        var action = $"add a source topic to {name}";
+        try
+        {
+            var response = await node.Services.Controller.AlterConfigsAsync(
+                new()
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = ConfigResource.TopicType,
+                            ResourceName = name,
+                            Configs = [change],
+                        },
+                    ],
+                }
+            );
+            RemotingException.ThrowIfFailed(response.Responses[0].ErrorCode, action, response.Responses[0].ErrorMessage);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            throw RemotingException.Of(ControllerFaults.Of(e).Code, action);
+        }
+
+        await node.Services.Metadata.WaitUntilAsync(image => ListsSources(name, sources, image));
+        if (!ListsSources(name, sources, node.Image))
+            throw RemotingException.Of(ErrorCode.RequestTimedOut, action);
+    }
+
+    private void SpendMutation(Request request, string name)
+    {
+        lock (_creating)
+        {
+            if (
+                !_creating.ContainsKey(name)
+                && !_mutations.TrySpend(new(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId), partitions: 1)
+            )
+                throw RemotingException.Of(
+                    ErrorCode.ThrottlingQuotaExceeded,
+                    $"create or update the topic {name}",
+                    "the user has exceeded its controller_mutation_rate quota"
+                );
+        }
     }
 
     private static CreateTopicsRequest.CreatableTopic Plan(

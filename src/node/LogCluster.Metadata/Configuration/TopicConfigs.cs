@@ -20,7 +20,8 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             .Where(definition => !definition.IsInternal)
             .Where(definition => overrides.ContainsKey(ExchangeSettings.TypeKey) || !IsOfExchange(definition.Name))
             .Where(definition =>
-                definition.Name is not ("amqp.queue.id" or "rocketmq.managed" or "restore.source" or "restore.incomplete")
+                definition.Name
+                    is not ("amqp.queue.id" or "rocketmq.managed" or "rocketmq.source.topics" or "restore.source" or "restore.incomplete")
                 || overrides.ContainsKey(definition.Name)
             )
             .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));

@@ -17,6 +17,10 @@ public static class RocketMqResources
             ? owner
             : null;
 
+    /// <summary>Returns the topics whose messages a retry or dead-letter topic may contain; none for any other topic.</summary>
+    public static IEnumerable<string> SourcesOf(string topic, MetadataImage image) =>
+        RocketMqTopics.ParseSources(image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(RocketMqTopics.SourcesKey));
+
     /// <summary>Returns the managed exchange of a topic; null if it has none.</summary>
     public static TopicImage? ExchangeOf(string topic, MetadataImage image) =>
         image.FindTopic(topic + RocketMqTopics.ExchangeSuffix) is { } exchange && OwnerOf(exchange.Name, image) is not null
@@ -30,7 +34,7 @@ public static class RocketMqResources
         && !settings.ContainsKey(StandbyKeys.Copy)
         && !settings.ContainsKey(MetadataImage.RestoreIncompleteKey);
 
-    /// <summary>Returns INVALID_CONFIG if a client changes the marker, or the routing or cleanup policy of a managed topic.</summary>
+    /// <summary>Returns INVALID_CONFIG if a client changes the marker, sources, routing or cleanup policy of a managed topic.</summary>
     internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
     {
         var isManaged = old.ContainsKey(RocketMqTopics.ManagedKey);
@@ -43,7 +47,7 @@ public static class RocketMqResources
         bool IsFixed(string key) =>
             key switch
             {
-                RocketMqTopics.ManagedKey => true,
+                RocketMqTopics.ManagedKey or RocketMqTopics.SourcesKey => true,
                 "exchange.check.interval.ms" or "exchange.check.attempts" => false,
                 _ => isManaged && (key == "cleanup.policy" || key.StartsWith(ExchangeSettings.KeyPrefix, StringComparison.Ordinal)),
             };

@@ -177,7 +177,7 @@ public readonly struct Access
             && _authorizer.Image is { } image
             && RocketMqResources.OwnerOf(resource.Name, image) is { } owner
         )
-            return RocketMqTopics.Decide(operation, owner, decision, Decide);
+            return RocketMqTopics.Decide(operation, owner, RocketMqResources.SourcesOf(resource.Name, image), decision, Decide);
         if (decision.IsAllowed && IsQueueStorage(resource))
             return FindDenialOfQueue(operation, resource) ?? decision;
         return

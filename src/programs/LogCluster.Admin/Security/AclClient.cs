@@ -77,6 +77,9 @@ public sealed class AclClient(Cluster cluster)
             && (await new ManagementClient(cluster).TryFindUserAsync(caller.Principal.Name))?["tags"] is { } tags
         )
             policy = policy with { IsForAdministrator = tags.AsArray().Any(tag => (string?)tag == "administrator") };
+        // The owner of an exchange may be a retry topic.
+        string[] managed = OwnerOf(resource) is { } parent ? [parent.Type == ResourceType.Topic ? parent.Name : resource.Name] : [];
+        var sources = await new ConfigClient(cluster).ReadTopicsAsync(managed, RocketMqTopics.SourcesKey);
         var set = new AclSet(acls);
         var decision = DecideAt(caller.Host);
         var others = acls.Select(acl => acl.Host)
@@ -92,9 +95,12 @@ public sealed class AclClient(Cluster cluster)
         {
             var own = policy.Decide(set, user, wanted, target);
             return OwnerOf(target) is { } owner
-                ? RocketMqTopics.Decide(wanted, owner, own, (next, other) => Decide(user, next, other))
+                ? RocketMqTopics.Decide(wanted, owner, SourcesOf(target), own, (next, other) => Decide(user, next, other))
                 : own;
         }
+
+        IEnumerable<string> SourcesOf(Resource target) =>
+            RocketMqTopics.ParseSources(sources.FirstOrDefault(setting => setting.Topic == target.Name).Value);
 
         static Resource? OwnerOf(Resource target) => target.Type == ResourceType.Topic ? RocketMqTopics.OwnerOf(target.Name) : null;
     }
