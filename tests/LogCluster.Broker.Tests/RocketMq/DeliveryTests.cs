@@ -56,6 +56,32 @@ public sealed class DeliveryTests : IDisposable
     }
 
     [Fact]
+    public void A_retry_topic_applies_timers_and_rejects_half_messages() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.CallAsync(SendOf("%RETRY%g", "half", "TRAN_MSG=true")).ExpectAsync(ResponseCode.NotSupported, "transactional");
+            await client.SendAsync("%RETRY%g", "timed", "TIMER_DELAY_SEC=8");
+            var ofOldClient = SendOf("%RETRY%g", "retried", "TRAN_MSG=true DELAY=1");
+            ofOldClient["j"] = "1";
+            await client.CallAsync(ofOldClient).ExpectAsync();
+            Assert.Equal(["retried"], BodiesOf(await client.PullAsync("g", "%RETRY%g", 0, Waits)));
+            Assert.Equal(["timed"], BodiesOf(await client.PullAsync("g", "%RETRY%g", 1, Waits)));
+        });
+
+    [Theory]
+    [InlineData("'consumeBroadcastEnable':false,'consumeFromMinEnable':false,'groupRetryPolicy':{'type':'CUSTOMIZED'}", "")]
+    [InlineData("'consumeBroadcastEnable':true,'groupRetryPolicy':null", "")]
+    [InlineData("'consumeBroadcastEnable':false,'consumeFromMinEnable':true", "consumeBroadcastEnable")]
+    [InlineData("'groupRetryPolicy':{'type':'EXPONENTIAL'}", "groupRetryPolicy")]
+    [InlineData("'groupRetryPolicy':{'type':'CUSTOMIZED','customizedRetryPolicy':{'next':[1000]}}", "groupRetryPolicy")]
+    public void A_group_accepts_only_default_settings(string settings, string rejected) =>
+        _broker.RunRocketMq(client =>
+            client
+                .CallAsync((RequestCode)200, "", $"{{'groupName':'g',{settings}}}".Replace('\'', '"'))
+                .ExpectAsync(rejected == "" ? ResponseCode.Success : ResponseCode.NotSupported, rejected)
+        );
+
+    [Fact]
     public void A_send_back_for_another_message_id_stores_nothing() =>
         _broker.RunRocketMq(async client =>
         {

@@ -134,17 +134,31 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         }
     }
 
-    private static string ReadConfig(JsonElement json) =>
-        Array.Find(FixedSettings, setting => json.Text(setting.Name) is { Length: > 0 } value && value != setting.Value)
-            is ({ } name, _, var advice)
-            ? throw RemotingException.Unsupported($"changing {name} of a group; {advice}")
-            : Names.KafkaGroup(json.Text("groupName"));
+    private static string ReadConfig(JsonElement json)
+    {
+        foreach (var (name, supported, advice) in FixedSettings)
+        {
+            if (json.Text(name) is { Length: > 0 } value && value != supported)
+                throw RemotingException.Unsupported($"changing {name} of a group; {advice}");
+        }
+
+        if (json.Text("groupRetryPolicy") != "" && !IsDefaultRetryPolicy(json.GetProperty("groupRetryPolicy")))
+            throw RemotingException.Unsupported("changing groupRetryPolicy of a group; set delayLevelWhenNextConsume in the listener");
+        // Unless it is told otherwise, mqadmin sends false for both settings. Other tools send true.
+        if (json.Text("consumeBroadcastEnable") == "false" && json.Text("consumeFromMinEnable") != "false")
+            throw RemotingException.Unsupported("consumeBroadcastEnable=false, because every group may broadcast; set it to true");
+        return Names.KafkaGroup(json.Text("groupName"));
+    }
+
+    private static bool IsDefaultRetryPolicy(JsonElement policy) =>
+        policy.Text("type") is "" or "CUSTOMIZED" && policy.Text("customizedRetryPolicy") == "";
 
     private JsonObject ConfigOf(string group) =>
         new()
         {
             ["groupName"] = Names.WireGroup(group),
             ["consumeEnable"] = !node.Image.IsHeld(group),
+            ["consumeBroadcastEnable"] = true,
             ["retryQueueNums"] = 1,
             ["retryMaxTimes"] = RetryHandler.DefaultRetriesMax,
         };

@@ -37,17 +37,20 @@ internal sealed class RetryHandler(
         var level = command.Int("delayLevel", fallback: 0) is not 0 and var chosen ? chosen : FirstLevel + (long)message.Attempts;
         message.Attempts = int.CreateSaturating(message.Attempts + 1L);
         var isDead = level < 0 || IsExhausted(message, command.Int("maxReconsumeTimes", fallback: -1));
-        await StoreAsync(request, group, message, isDead ? null : (int)Math.Min(level, MessageStore.DelayLevelMax));
+        var delay = $"{Math.Min(level, MessageStore.DelayLevelMax)}";
+        if (!isDead)
+            message.Properties[PropertyNames.DelayLevel] = delay;
+        await StoreAsync(request, group, message, isDead ? null : [(QueueHeaders.DelayLevel, delay)]);
         return Command.Success();
     }
 
     /// <summary>
     /// Stores a message that a consumer sends to its retry topic. An orderly consumer does so only after its last attempt.
     /// </summary>
-    public async Task<long> ResendAsync(Request request, string group, Message message, int level, int retriesMax)
+    public async Task<long> ResendAsync(Request request, string group, Message message, List<(string, string)> timing, int retriesMax)
     {
         var isDead = IsExhausted(message, retriesMax) || (await coordinator.InspectAsync(group)).HasLocks;
-        return await StoreAsync(request, group, message, isDead ? null : level);
+        return await StoreAsync(request, group, message, isDead ? null : timing);
     }
 
     private static bool IsExhausted(Message message, int retriesMax) =>
@@ -97,19 +100,15 @@ internal sealed class RetryHandler(
     }
 
     /// <summary>Stores a retry or a dead letter, and returns its offset.</summary>
-    /// <param name="level">The delay level of the retry; 0 for no delay, and null for a dead letter.</param>
-    private async Task<long> StoreAsync(Request request, string group, Message message, int? level)
+    /// <param name="timing">The exchange headers that delay the retry; empty for no delay, and null for a dead letter.</param>
+    private async Task<long> StoreAsync(Request request, string group, Message message, List<(string, string)>? timing)
     {
         var source = message[PropertyNames.RetryTopic] is { } name ? Names.KafkaTopic(name) : null;
         // A dead letter requires the retry topic too, because a redrive sends it there.
         var retries = await provisioner.OfGroupAsync(request, group + RocketMqTopics.RetrySuffix, source);
-        if (level > 0)
-        {
-            message.Properties[PropertyNames.DelayLevel] = $"{level}";
-            return (await store.DeferAsync(request, retries, partition: 0, message, [(QueueHeaders.DelayLevel, $"{level}")])).Offset;
-        }
-
-        if (level == 0)
+        if (timing is [_, ..])
+            return (await store.DeferAsync(request, retries, partition: 0, message, timing)).Offset;
+        if (timing is [])
             return await store.AppendAsync(request, retries, partition: 0, [MessageRecords.ToRecord(message)]);
         var deadLetters = await provisioner.OfGroupAsync(request, group + RocketMqTopics.DeadLetterSuffix, source);
         var reason = $"group {group} failed to process it in {Plural.Of(message.Attempts, "attempt")}";

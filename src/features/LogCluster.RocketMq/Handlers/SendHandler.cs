@@ -181,16 +181,20 @@ internal sealed class SendHandler(
     private async Task<Command> ResendAsync(Request request, SendHeader header, string retryTopic)
     {
         var group = request.RequireGroup(GroupAccess.CheckGroupCommit, RocketMqTopics.GroupOf(retryTopic)!);
-        if (Decode(request, header, CommandCodec.FrameBytesMax, Message.RetriedPropertyBytesMax) is not [var message])
+        if (header.IsBatch || Decode(request, header, CommandCodec.FrameBytesMax, Message.RetriedPropertyBytesMax) is not [var message])
             throw RemotingException.Unsupported("batches for a retry topic");
-        TakeHalfMark(message);
+        // Clients before 4.6.1 copy the mark of a committed message to its retry.
+        var isRetry = message.Attempts > 0 && LevelOf(message) > 0;
+        var isHalf = TakeHalfMark(message);
+        if ((isHalf || (header.SystemFlags & UncommittedFlag) != 0) && !isRetry)
+            throw RemotingException.Unsupported("transactional messages for a retry topic");
         // Consumers take the message for one of that topic.
         if (message[PropertyNames.RetryTopic] is { } origin)
             topics.Find(request, Names.KafkaTopic(origin), AclOperation.Read);
         return RespondPending(
             request,
             partition: 0,
-            await retries.ResendAsync(request, group, message, LevelOf(message), header.RetriesMax)
+            await retries.ResendAsync(request, group, message, TakeTiming(message), header.RetriesMax)
         );
     }
 }
