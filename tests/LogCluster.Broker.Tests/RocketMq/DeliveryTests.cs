@@ -82,6 +82,21 @@ public sealed class DeliveryTests : IDisposable
         );
 
     [Fact]
+    public void A_filter_that_exceeds_its_work_limit_fails_at_that_message_and_skips_nothing() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "short", "a=b");
+            await client.SendAsync("t", "long", $"a={new string('a', 31_000)}b");
+            var first = await client.PullAsync("g", "t", 0, FilterOf(searches: 200));
+            Assert.Equal(("short", "1"), (Assert.Single(BodiesOf(first)), first["nextBeginOffset"]));
+            await client.PullAsync("g", "t", 1, FilterOf(searches: 200)).ExpectAsync(ResponseCode.SystemError, "too expensive");
+            Assert.Equal(["long"], BodiesOf(await client.PullAsync("g", "t", 1, FilterOf(searches: 100))));
+
+            static string FilterOf(int searches) =>
+                $"expressionType=SQL92 subscription={string.Join("AND", Enumerable.Repeat("(a\tCONTAINS'b')", searches))}";
+        });
+
+    [Fact]
     public void A_send_back_for_another_message_id_stores_nothing() =>
         _broker.RunRocketMq(async client =>
         {

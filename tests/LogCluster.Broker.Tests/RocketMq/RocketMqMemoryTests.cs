@@ -9,6 +9,7 @@ public sealed class RocketMqMemoryTests
     [Theory]
     [InlineData("RocketMQ requests", true)]
     [InlineData("RocketMQ deliveries", true)]
+    [InlineData("RocketMQ decoding", true)]
     [InlineData("RocketMQ clients", false)]
     public void A_full_pool_delays_or_rejects_requests_and_is_empty_after_the_client_has_left(string name, bool waits)
     {
@@ -33,5 +34,28 @@ public sealed class RocketMqMemoryTests
         });
         broker.World.RunFor(TimeSpan.FromMinutes(1));
         Assert.Equal(0, pool.UsedBytes);
+    }
+
+    [Fact]
+    public void A_compressed_record_waits_for_the_memory_of_its_decompressed_size()
+    {
+        using var broker = new TestBroker(Listener);
+        var pool = broker.Node.Budgets!.All.Single(one => one.Name == "RocketMQ decoding");
+        broker.Run(async kafka =>
+        {
+            using var client = await broker.OpenRocketMqAsync();
+            await client.SendAsync("t", "m");
+            await kafka.ProduceAsync("t", Batches.Compressed(10));
+            await kafka.ProduceAsync("t", Batches.Compressed(6 << 20));
+            var heldBytes = pool.LimitBytes - (5 << 20);
+            pool.Charge(heldBytes);
+            await client.PullAsync("g", "t", 0, "maxMsgNums=2").ExpectAsync();
+            var pulls = new[] { client.PullAsync("g", "t", 0), client.PullAsync("g", "t", 2) };
+            await broker.Delay(TimeSpan.FromSeconds(2));
+            Assert.False(pulls[1].IsCompleted);
+            pool.Release(heldBytes);
+            Assert.Equal([1, 10, 6 << 20], (await Task.WhenAll(pulls)).SelectMany(MessagesOf).Select(message => message.Body.Length));
+            Assert.Equal(0, pool.UsedBytes);
+        });
     }
 }

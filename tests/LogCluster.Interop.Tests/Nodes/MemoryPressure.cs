@@ -1,7 +1,10 @@
+using System.Buffers.Binary;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
@@ -44,6 +47,9 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
     public async Task CreateLocalAsync()
     {
         await CreateAsync("wide", [1], PartitionCount);
+        await CreateAsync("sent", [1], 1);
+        await CreateAsync("compressed", [1], 1);
+        await ProduceAsync(ports.Kafka, "compressed", partition: 0, CompressionCodec.Gzip);
         await CreateAsync("routed", [1], 1);
         await CreateAsync("exchange", [1], QueueCount, "exchange.type=fanout", "exchange.bindings=routed");
         await CreateAsync("tiered", [1], QueueCount, "remote.storage.enable=true", "segment.bytes=5000000", "local.retention.ms=1");
@@ -86,11 +92,13 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
             await StallAsync(ports.Kafka, 200, _ => Fetch("wide", first: 0, PartitionCount));
             await StallAsync(ports.Kafka, 3 * QueueCount, number => Fetch("tiered", number % QueueCount, count: 1));
             await StallAsync(ports.Gateway, 2 * QueueCount, number => Fetch("followed", number % QueueCount, count: 1));
+            await StallAsync(ports.RocketMq, QueueCount, _ => Pull());
             await StallAsync(ports.Kafka, incompleteCount, _ => incomplete);
             await Task.WhenAll(
                 EachAsync(QueueCount, partition => ProduceAsync(ports.PeerGateway, "led", partition)),
                 EachAsync(QueueCount, partition => ProduceAsync(ports.PeerKafka, "followed", partition)),
                 EachAsync(QueueCount, partition => ProduceAsync(ports.Kafka, "exchange", partition)),
+                EachAsync(QueueCount, _ => SendAndPullAsync()),
                 EachAsync(QueueCount, number => workers[number]())
             );
         }
@@ -126,6 +134,16 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
         ];
         return [.. Int(request.Length), .. request];
     }
+
+    /// <summary>Encodes a RocketMQ request for queue 0, with fields in the form "name=value name=value".</summary>
+    private static byte[] Remoting(int code, string fields, byte[] body)
+    {
+        var extFields = $"queueId=0 {fields}".Split(' ').Select(field => field.Split('=')).ToDictionary(pair => pair[0], pair => pair[1]);
+        var header = JsonSerializer.SerializeToUtf8Bytes(new { code, extFields });
+        return [.. Int(sizeof(int) + header.Length + body.Length), .. Int(header.Length), .. header, .. body];
+    }
+
+    private static byte[] Pull() => Remoting(11, "consumerGroup=pullers topic=compressed queueOffset=0 maxMsgNums=1 sysFlag=4", []);
 
     private static async Task PublishAsync(AmqpSocket socket, string queue, int count, int bodyBytes = MessageBytes)
     {
@@ -187,6 +205,38 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
         await socket.SelectConfirmsAsync();
     }
 
+    /// <summary>Sends and pulls as a RocketMQ client, which repeats a request that a full pool has rejected.</summary>
+    private async Task SendAndPullAsync()
+    {
+        const int Unavailable = 14;
+        using var client = new TcpClient();
+        using var timeout = new CancellationTokenSource(Wait.LongTimeout);
+        await client.ConnectAsync(Host, ports.RocketMq, timeout.Token);
+        foreach (var request in new[] { Remoting(10, "producerGroup=senders topic=sent sysFlag=0 bornTimestamp=1", Body), Pull() })
+        {
+            var response = await Wait.ForAsync(
+                () => ExchangeAsync(request),
+                header => (int)header["code"]! != Unavailable,
+                Wait.LongTimeout
+            );
+            Assert.True((int)response["code"]! == 0, response.ToJsonString());
+        }
+
+        async Task<JsonNode> ExchangeAsync(byte[] request)
+        {
+            await client.GetStream().WriteAsync(request, timeout.Token);
+            var frame = await ReadAsync(BinaryPrimitives.ReadInt32BigEndian(await ReadAsync(sizeof(int))));
+            return JsonNode.Parse(frame.AsSpan(sizeof(int), BinaryPrimitives.ReadInt32BigEndian(frame)))!;
+        }
+
+        async Task<byte[]> ReadAsync(int count)
+        {
+            var bytes = new byte[count];
+            await client.GetStream().ReadExactlyAsync(bytes, timeout.Token);
+            return bytes;
+        }
+    }
+
     private async Task FillGroupsAsync()
     {
         var error = ErrorCode.None;
@@ -234,9 +284,9 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
         return (await CallAsync(ports.Kafka, request, 9)).Topics[0].Partitions[0].ErrorCode;
     }
 
-    private async Task ProduceAsync(int port, string topic, int partition)
+    private async Task ProduceAsync(int port, string topic, int partition, CompressionCodec codec = CompressionCodec.None)
     {
-        using var batch = new RecordBatchBuilder();
+        using var batch = new RecordBatchBuilder { Codec = codec };
         batch.Append(TimeProvider.System.WallClockMs(), "key"u8, (ReadOnlySpan<byte>)Body, []);
         var request = new ProduceRequest
         {
@@ -284,6 +334,8 @@ internal sealed class PressurePorts
     public int Gateway { get; } = Ports.Free();
 
     public int Amqp { get; } = Ports.Free();
+
+    public int RocketMq { get; } = Ports.Free();
 
     public int Registry { get; } = Ports.Free();
 

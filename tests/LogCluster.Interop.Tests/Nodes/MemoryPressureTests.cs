@@ -20,6 +20,7 @@ public sealed partial class MemoryPressureTests(ITestOutputHelper output)
         "AMQP 1.0 transfers",
         "AMQP batches",
         "AMQP deliveries",
+        "RocketMQ deliveries",
         "exchanges",
         "downloads from the bucket",
         "backup",
@@ -55,6 +56,7 @@ public sealed partial class MemoryPressureTests(ITestOutputHelper output)
                 "node.id=1",
                 $"listeners=PLAINTEXT://127.0.0.1:{ports.Kafka},ONE://127.0.0.1:{ports.Gateway},CONTROLLER://127.0.0.1:{controller}",
                 $"amqp.listeners=PLAINTEXT://127.0.0.1:{ports.Amqp}",
+                $"rocketmq.listeners=PLAINTEXT://127.0.0.1:{ports.RocketMq}",
                 $"schema.registry.listener=127.0.0.1:{ports.Registry}",
                 $"logcluster.http.listener=127.0.0.1:{http}",
             ]

@@ -4,12 +4,16 @@ using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Clients;
 
-/// <summary>A request in progress, with its sender and the memory that it holds until its response is sent. Not thread-safe.</summary>
+/// <summary>
+/// A request in progress, with its sender and the memory that it holds until its response is sent. Invariant: it is admitted once, and
+/// reserves memory only between its admission and its disposal. Not thread-safe.
+/// </summary>
 /// <param name="name">The name of the request, for the audit log.</param>
 internal sealed class Request(RocketMqContext node, RemotingClient client, Command command, string name) : IDisposable
 {
     private MemoryBudget? _pool;
     private long _deliveryBytes;
+    private bool _isDisposed;
 
     public RemotingClient Client => client;
 
@@ -57,6 +61,7 @@ internal sealed class Request(RocketMqContext node, RemotingClient client, Comma
     /// <summary>Reserves the request's first memory. A pull lasts long, so it is rejected instead of blocking its connection.</summary>
     public async ValueTask AdmitAsync(long bytes, bool isPull)
     {
+        Invariant.Check(_pool is null && !_isDisposed);
         _pool = (isPull ? node.Budgets.Clients : node.Budgets.Requests).ShareOf(Sender.Caller.Principal);
         if (isPull)
         {
@@ -69,13 +74,20 @@ internal sealed class Request(RocketMqContext node, RemotingClient client, Comma
     }
 
     /// <summary>Reserves more memory without waiting, because other requests may wait for the memory that this one holds.</summary>
-    public void Reserve(long bytes) => ReservedBytes += _pool!.TryAcquire(bytes) ? bytes : throw OutOfMemory(_pool);
+    public void Reserve(long bytes)
+    {
+        Invariant.Check(_pool is not null && !_isDisposed && bytes >= 0);
+        ReservedBytes += _pool.TryAcquire(bytes) ? bytes : throw OutOfMemory(_pool);
+    }
 
     /// <summary>Replaces the reservation for messages that the request reads. It holds none while it waits.</summary>
     public async ValueTask ReserveDeliveryAsync(long bytes)
     {
+        Invariant.Check(_pool is not null && !_isDisposed && bytes > 0);
         ReleaseDelivery();
         await Deliveries.AcquireAsync(bytes, cancellation: client.Connection.Closing);
+        // Concurrent reservations would overwrite each other, and leak.
+        Invariant.Check(_deliveryBytes == 0 && !_isDisposed);
         _deliveryBytes = bytes;
     }
 
@@ -90,6 +102,6 @@ internal sealed class Request(RocketMqContext node, RemotingClient client, Comma
     {
         ReleaseDelivery();
         _pool?.Release(ReservedBytes);
-        ReservedBytes = 0;
+        (ReservedBytes, _isDisposed) = (0, true);
     }
 }

@@ -17,6 +17,9 @@ internal sealed class MessageFilter
 
     private const int BytesMax = short.MaxValue;
 
+    /// <summary>The work limit of one evaluation. It allows over a hundred text searches in the largest property.</summary>
+    private const int StepsMax = 4_000_000;
+
     private readonly Func<Message, bool> _matches;
 
     /// <summary>Parses an expression. An empty tag expression matches every message.</summary>
@@ -37,6 +40,9 @@ internal sealed class MessageFilter
     /// <summary>The work of all SQL92 evaluations so far, in steps of about ten nanoseconds.</summary>
     public long Steps { get; private set; }
 
+    /// <summary>Whether the last evaluation was abandoned at its work limit. Its result is then meaningless.</summary>
+    public bool IsExceeded { get; private set; }
+
     public bool Matches(Message message) => _matches(message);
 
     /// <summary>Returns the tags of a tag expression; none if it matches every message.</summary>
@@ -51,10 +57,10 @@ internal sealed class MessageFilter
     private Func<Message, bool> BySelector(MessageSelector selector) =>
         message =>
         {
-            // An abandoned evaluation would skip the message. The size limits bound one evaluation, and the reader bounds their sum.
-            var input = new Input(message) { StepsMax = long.MaxValue };
+            var input = new Input(message) { StepsMax = StepsMax };
             var matches = selector.Matches(input);
             Steps += input.Steps;
+            IsExceeded = input.IsExceeded;
             return matches;
         };
 

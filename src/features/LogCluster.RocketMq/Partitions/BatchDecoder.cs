@@ -22,8 +22,13 @@ internal sealed class BatchDecoder(RocketMqContext node)
         node.Time
     );
 
+    /// <summary>Returns the memory for decoding a read: its batches, the decompression buffer, and the copied messages.</summary>
+    public static long MemoryBytesOf(in PartitionRead read, int recordBytesMax) =>
+        (2L * read.LengthBytes) + recordBytesMax + ExcerptBytesMax + Math.Min(recordBytesMax, Message.BodyBytesMax);
+
     /// <summary>Decodes consecutive offset ranges on demand. Throws <see cref="InvalidDataException"/> for a corrupt batch.</summary>
-    public IEnumerable<DecodedRange> Decode(TopicIdPartition partition, PartitionRead read, long offset)
+    /// <param name="recordBytesMax">The last range ends before a compressed record that is larger.</param>
+    public IEnumerable<DecodedRange> Decode(TopicIdPartition partition, PartitionRead read, long offset, int recordBytesMax)
     {
         if (FindCached(partition, read) is { } cached && cached.FromOffset <= offset && offset < cached.NextOffset)
         {
@@ -38,7 +43,10 @@ internal sealed class BatchDecoder(RocketMqContext node)
             if (!batch.IsCrcValid())
                 throw new InvalidDataException($"The batch at offset {batch.BaseOffset} has a wrong checksum.");
             var header = batch.Header;
-            var range = header.IsControl || read.IsAborted(header) ? new(offset, header.NextOffset, []) : Decode(partition, batch, offset);
+            var range =
+                header.IsControl || read.IsAborted(header)
+                    ? new(offset, header.NextOffset, [])
+                    : Decode(partition, batch, offset, recordBytesMax);
             yield return range;
             if (range.NextOffset < header.NextOffset)
                 yield break;
@@ -57,10 +65,10 @@ internal sealed class BatchDecoder(RocketMqContext node)
             : null;
     }
 
-    private DecodedRange Decode(TopicIdPartition partition, in RecordBatchView batch, long offset)
+    private DecodedRange Decode(TopicIdPartition partition, in RecordBatchView batch, long offset, int recordBytesMax)
     {
         var (messages, bytes) = (new List<Message>(), 0L);
-        using var records = new RecordReader(batch);
+        using var records = new RecordReader(batch) { BufferBytesMax = recordBytesMax };
         while (bytes < ExcerptBytesMax && records.MoveNext())
         {
             if (records.Current.Offset < offset)
@@ -69,6 +77,8 @@ internal sealed class BatchDecoder(RocketMqContext node)
             bytes += Message.OverheadBytes + records.Current.BodySizeBytes + records.Current.Headers.Encoded.Length;
         }
 
+        if (records.UnreadRecordBytes is > 0 and <= RecordReader.RecordBytesMax)
+            return new(offset, messages is [.., var last] ? last.Offset + 1 : offset, messages, records.UnreadRecordBytes);
         if (records.Fault != RecordFault.None)
             throw new InvalidDataException($"The batch at offset {batch.BaseOffset} cannot be read: {records.Fault.Describe()}");
         var range = new DecodedRange(offset, bytes < ExcerptBytesMax ? batch.Header.NextOffset : messages[^1].Offset + 1, messages);
@@ -86,4 +96,5 @@ internal sealed class BatchDecoder(RocketMqContext node)
 }
 
 /// <summary>The visible messages of one batch in an offset range. Readers share them, and must not change them.</summary>
-internal sealed record DecodedRange(long FromOffset, long NextOffset, List<Message> Messages);
+/// <param name="UnreadRecordBytes">The size of the next record if decoding it requires more memory; otherwise 0.</param>
+internal sealed record DecodedRange(long FromOffset, long NextOffset, List<Message> Messages, int UnreadRecordBytes = 0);

@@ -1,3 +1,4 @@
+using System.Numerics;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Records;
 using LogCluster.Replication.InSync;
@@ -12,6 +13,9 @@ internal sealed class LeaderReads(RocketMqContext node)
     private const int ReadBytes = 32 << 10;
 
     private const int ReadsMax = 32;
+
+    /// <summary>The decompressed record size that the first memory reservation of a read covers.</summary>
+    private const int UsualRecordBytes = 256 << 10;
 
     private readonly BatchDecoder _decoder = new(node);
 
@@ -49,7 +53,7 @@ internal sealed class LeaderReads(RocketMqContext node)
             };
             using var round = await node.Services.Fetch.FetchAsync(client, options, targets);
             var read = round[0].Read;
-            var error = read.Error == ErrorCode.None ? TryAdd(builder, new(topic.Id, pull.Partition), read) : read.Error;
+            var error = read.Error == ErrorCode.None ? await TryAddAsync(client, builder, new(topic.Id, pull.Partition), read) : read.Error;
             if (error != ErrorCode.None && response.NextOffset == pull.Offset)
                 return new() { ErrorCode = error };
             if (error != ErrorCode.None || read.LengthBytes == 0)
@@ -59,21 +63,34 @@ internal sealed class LeaderReads(RocketMqContext node)
         return builder.Build();
     }
 
-    private ErrorCode TryAdd(PullBuilder builder, TopicIdPartition id, in PartitionRead read)
+    /// <summary>Decodes a read within reserved memory. A larger record repeats that with more memory, and holds none meanwhile.</summary>
+    private async ValueTask<ErrorCode> TryAddAsync(Client client, PullBuilder builder, TopicIdPartition id, PartitionRead read)
     {
         var response = builder.Response;
         (response.StartOffset, response.EndOffset) = (read.LogStartOffset, read.LastStableOffset);
-        try
+        var pool = node.Budgets.Decoding.ShareOf(client.Caller.Principal);
+        for (var recordBytes = UsualRecordBytes; read.LengthBytes > 0 && recordBytes > 0; )
         {
-            if (read.LengthBytes > 0)
-                builder.Add(_decoder.Decode(id, read, response.NextOffset));
-            return ErrorCode.None;
+            var recordBytesMax = (int)BitOperations.RoundUpToPowerOf2((uint)recordBytes);
+            var memoryBytes = BatchDecoder.MemoryBytesOf(read, recordBytesMax);
+            await pool.AcquireAsync(memoryBytes, cancellation: node.Host.Stopping);
+            try
+            {
+                recordBytes = builder.Add(_decoder.Decode(id, read, response.NextOffset, recordBytesMax));
+                Invariant.Check(recordBytes == 0 || recordBytes > recordBytesMax);
+            }
+            catch (InvalidDataException)
+            {
+                node.Services.Partitions.Find(TopicKey.WithId(id.TopicId), id.Partition)?.Faults.ReportDamage(response.NextOffset);
+                return ErrorCode.CorruptMessage;
+            }
+            finally
+            {
+                pool.Release(memoryBytes);
+            }
         }
-        catch (InvalidDataException)
-        {
-            node.Services.Partitions.Find(TopicKey.WithId(id.TopicId), id.Partition)?.Faults.ReportDamage(response.NextOffset);
-            return ErrorCode.CorruptMessage;
-        }
+
+        return ErrorCode.None;
     }
 
     private async Task<RecordLocation> LocateAsync(LocateOffset request)

@@ -27,17 +27,22 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
         || Response.ScannedBytes >= ScannedBytesMax
         || _filter?.Steps >= FilterStepsMax;
 
-    public void Add(IEnumerable<DecodedRange> ranges)
+    /// <summary>Adds messages until the response is full. Returns the size of a record that was too large to decode, or 0.</summary>
+    public int Add(IEnumerable<DecodedRange> ranges)
     {
         foreach (var range in ranges)
         {
             Invariant.Check(range.FromOffset <= Response.NextOffset);
             if (!range.Messages.TrueForAll(message => message.Offset < Response.NextOffset || TryAdd(message)))
-                return;
+                return 0;
             Response.NextOffset = Math.Max(Response.NextOffset, range.NextOffset);
             if (IsFull)
-                return;
+                return 0;
+            if (range.UnreadRecordBytes > 0)
+                return range.UnreadRecordBytes;
         }
+
+        return 0;
     }
 
     public PulledMessages Build()
@@ -56,7 +61,15 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
             return false;
         var size = codec.SizeOf(message);
         _filter ??= new(pull.FilterType, pull.Filter);
-        if (_filter.Matches(message))
+        var matches = _filter.Matches(message);
+        if (_filter.IsExceeded)
+        {
+            // The message might match, so the pull ends before it. Only a pull that begins there fails.
+            Response.ErrorCode = message.Offset == pull.Offset ? ErrorCode.PolicyViolation : ErrorCode.None;
+            return false;
+        }
+
+        if (matches)
         {
             if (size > pull.BytesMax - _messages.Position)
             {

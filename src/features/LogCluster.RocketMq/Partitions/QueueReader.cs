@@ -61,6 +61,11 @@ internal sealed class QueueReader(RocketMqContext node)
             one => one.ErrorCode,
             pull.WaitMs + RocketMqContext.RetryMs
         );
+        if (pulled.ErrorCode == ErrorCode.PolicyViolation)
+            throw new RemotingException(
+                ResponseCode.SystemError,
+                $"The SQL92 filter is too expensive for the message at offset {pull.Offset} of {queue}. Use fewer text comparisons."
+            );
         if (pulled.ErrorCode is not (ErrorCode.None or ErrorCode.OffsetOutOfRange))
             throw RemotingException.Of(pulled.ErrorCode, $"read {queue}");
         node.Services.Quotas.ChargePushed(request.QuotaClient, pulled.ScannedBytes);

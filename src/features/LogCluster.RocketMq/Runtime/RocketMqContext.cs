@@ -137,6 +137,9 @@ internal sealed class RocketMqBudgets(NodeBudgets node)
     /// <summary>Messages on their way to clients.</summary>
     public MemoryBudget Deliveries { get; } = node.Add(new("RocketMQ deliveries", node.HeapBytes / 12));
 
+    /// <summary>Batches that a leader decompresses and converts. Pulls hold their deliveries while they wait for this pool.</summary>
+    public MemoryBudget Decoding { get; } = node.Add(new("RocketMQ decoding", node.HeapBytes / 12));
+
     /// <summary>Open pulls, subscriptions, awaited replies and cached batches. While it is full, new ones are rejected.</summary>
     public MemoryBudget Clients { get; } = node.Add(new("RocketMQ clients", node.HeapBytes / 12));
 }

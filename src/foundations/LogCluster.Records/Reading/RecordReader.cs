@@ -29,6 +29,12 @@ public ref struct RecordReader
     /// <summary>Why reading stopped before the end of the batch.</summary>
     public RecordFault Fault { get; private set; }
 
+    /// <summary>The largest record for which the decompression buffer may grow. The default is <see cref="RecordBytesMax"/>.</summary>
+    public int BufferBytesMax { get; init; } = RecordBytesMax;
+
+    /// <summary>The size of the record that has caused <see cref="RecordFault.RecordTooLarge"/>; otherwise 0.</summary>
+    public int UnreadRecordBytes { get; private set; }
+
     public bool MoveNext()
     {
         if (Fault != RecordFault.None)
@@ -52,8 +58,12 @@ public ref struct RecordReader
             return fault;
         if (length > _window.Capacity && _header.IsCompressed)
         {
-            if (length > RecordBytesMax)
+            if (length > BufferBytesMax)
+            {
+                UnreadRecordBytes = length;
                 return RecordFault.RecordTooLarge;
+            }
+
             _window.Grow(length);
         }
 
