@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
@@ -56,6 +57,36 @@ public sealed class RocketMqRestoreTests : IDisposable
             Assert.Equal(Messages[..^1], await ReadAsync(_cluster, "t"));
             Assert.Equal(["level 4"], await ReadAsync(_cluster, "retries"));
             Assert.Equal(["level 4"], await ReadAsync(_cluster, "%RETRY%g"));
+        });
+
+    [Theory]
+    [InlineData("max.message.bytes", "3000")]
+    [InlineData("cleanup.policy", "compact")]
+    public void A_message_that_its_topic_no_longer_accepts_blocks_no_other_and_survives_a_restore(string key, string value) =>
+        _cluster.Run(1, async kafka =>
+        {
+            var large = string.Join(' ', Enumerable.Range(0, 10_000));
+            using var client = await _cluster.OpenRocketMqAsync(1);
+            await client.SendAsync("t", large, "DELAY=2", queue: 1);
+            await ConfigureAsync("t", value);
+            await client.SendAsync("t", "small", "DELAY=2 KEYS=k", queue: 1);
+            Assert.Equal(["small"], await PullAsync("t", 0));
+
+            await _cluster.BackUpAsync();
+            Assert.Empty((await _cluster.RestoreAsync(TopicNamed("t", "copy"))).Differences);
+            await client.SendAsync("copy", "next", "DELAY=1 KEYS=k", queue: 1);
+            Assert.Equal(["next"], await PullAsync("copy", 1));
+            foreach (var (topic, offset) in new[] { ("t", 1), ("copy", 2) })
+            {
+                await ConfigureAsync(topic, setting: null);
+                Assert.Equal([large], await PullAsync(topic, offset));
+            }
+
+            async Task<List<string>> PullAsync(string topic, long offset) =>
+                BodiesOf(await client.PullAsync("reader", topic, offset, "queueId=1 suspendTimeoutMillis=15000"));
+
+            async Task ConfigureAsync(string topic, string? setting) =>
+                Assert.Equal(ErrorCode.None, await kafka.TrySetAsync(topic, key, setting));
         });
 
     [Fact]

@@ -1,4 +1,6 @@
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.RocketMq;
 
@@ -50,6 +52,22 @@ internal static class RocketMqRequests
         foreach (var checkBack in producer.Pushed.FindAll(pushed => pushed.Optional("topic") == topic))
             await producer.EndAsync(checkBack, commits: true).ExpectAsync();
         await cluster.Delay(TimeSpan.FromSeconds(1));
+    }
+
+    /// <summary>Sets a topic setting, or deletes it if the value is null.</summary>
+    public static async Task<ErrorCode> TrySetAsync(this TestConnection kafka, string topic, string key, string? value)
+    {
+        var change = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = 2, ResourceName = topic }] };
+        change.Resources[0].Configs =
+        [
+            new()
+            {
+                Name = key,
+                Value = value,
+                ConfigOperation = (sbyte)(value is null ? 1 : 0),
+            },
+        ];
+        return (await kafka.CallAsync(change, 1)).Responses[0].ErrorCode;
     }
 
     /// <summary>Asserts the code of a response, and a part of its remark.</summary>

@@ -17,15 +17,16 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// Queues the due messages for one target topic, in order, for a <see cref="Shipper"/> that runs until the outbox is empty. A shipment
 /// always contains the first messages, so the state stores only their count and partitioning. Used inside turns only.
 /// <para>
-/// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
-/// refused one waits in a second outbox for the same topic, its siding. All messages wait while the target's owner lacks a permission.
+/// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters and RocketMQ
+/// messages have no order: a refused one waits in a second outbox for the same topic, its siding. All messages wait while the target's
+/// owner lacks a permission.
 /// </para>
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
     : IShipmentSource
 {
-    /// <summary>The name suffix of a siding, the outbox for rejected dead letters. No topic name contains this character.</summary>
-    private const char SidingMark = '#';
+    /// <summary>The name suffix of a siding, the outbox for rejected messages. No topic name contains this character.</summary>
+    public const char SidingMark = '#';
 
     /// <summary>The memory overhead in bytes per message in a shipment, excluding its content in the shipment and the batch.</summary>
     private const int DeliveryBytes = 600;
@@ -176,7 +177,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var first = Fit(Deliveries.First());
         var hasOtherPlace =
             (all.CanDeadLetter(Topic) && !IsCrossPartition)
-            || (_target is not null && !IsSiding && (IsCrossPartition || IsDeadLetter(first.Message)));
+            || (
+                _target is not null
+                && !IsSiding
+                && (IsCrossPartition || exchange.Instructions.Settings.IsManaged || IsDeadLetter(first.Message))
+            );
         // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
         var refusal = first.Refusal
             ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);

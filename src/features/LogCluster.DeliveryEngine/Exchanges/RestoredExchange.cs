@@ -18,10 +18,17 @@ public static class RestoredExchange
         var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
         state.Outboxes.ForEach(outbox => outbox.InFlight = null);
-        if (onlyTarget is not null && state.Outboxes is [var due])
+        if (
+            onlyTarget is not null
+            && state.Outboxes.DistinctBy(outbox => outbox.Topic.TrimEnd(Outbox.SidingMark), StringComparer.Ordinal).Count() == 1
+        )
         {
-            store.Rename(Outbox.TreeNameOf(due.Topic), Outbox.TreeNameOf(onlyTarget));
-            due.Topic = onlyTarget;
+            foreach (var outbox in state.Outboxes)
+            {
+                var name = outbox.Topic.EndsWith(Outbox.SidingMark) ? onlyTarget + Outbox.SidingMark : onlyTarget;
+                store.Rename(Outbox.TreeNameOf(outbox.Topic), Outbox.TreeNameOf(name));
+                outbox.Topic = name;
+            }
         }
 
         (state.SourceId, state.SourceEpoch) = (Uuid.Zero, LeaderEpoch.None.Value);

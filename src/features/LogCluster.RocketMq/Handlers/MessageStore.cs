@@ -38,7 +38,7 @@ internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, 
     )
     {
         instructions.Add((QueueHeaders.Partition, $"{partition}"));
-        // A message that its topic rejects would block all later deliveries.
+        // A message that its topic rejects would never be delivered.
         var target = topics.TargetOf(topic.Name);
         if (target.Settings.Schemas is not null)
             throw RemotingException.Unsupported("delayed and transactional messages for a topic with schema validation");
