@@ -90,6 +90,47 @@ public sealed class RocketMqRestoreTests : IDisposable
         });
 
     [Fact]
+    public void A_topic_is_restored_with_the_retries_of_a_group_without_commits()
+    {
+        _cluster.Run(async () =>
+        {
+            using var client = await _cluster.OpenRocketMqAsync(1);
+            await client.FailAsync("unrelated", "other", -1);
+            await client.CallAsync(RequestCode.SendBack, "group=fresh originTopic=t offset=0").ExpectAsync();
+            await _cluster.BackUpAsync();
+        });
+        using var target = _cluster.Successor(1, Listener);
+        target.Run(async () =>
+        {
+            var request = TopicNamed("t");
+            request.Address = Address;
+            Assert.Empty((await target.RestoreAsync(request)).Differences);
+            await target.Delay(TimeSpan.FromSeconds(31));
+            Assert.Equal(["level 4"], await ReadAsync(target, "%RETRY%fresh"));
+            Assert.Null(target.Image.FindTopic("unrelated.rmq.dlq"));
+        });
+    }
+
+    [Fact]
+    public void The_offsets_of_a_restored_group_do_not_expire_before_its_clients_connect()
+    {
+        using var target = _cluster.Successor(
+            1,
+            Listener,
+            ("offsets.retention.minutes", "1"),
+            ("offsets.retention.check.interval.ms", "9000")
+        );
+        target.Run(async () =>
+        {
+            await target.RestoreAsync(Everything());
+            await target.ReleaseAsync();
+            await target.Delay(TimeSpan.FromMinutes(2));
+            using var client = await target.OpenRocketMqAsync(1);
+            Assert.Equal(2, await client.CommittedAsync("g", "t"));
+        });
+    }
+
+    [Fact]
     public void An_exchange_is_never_restored_without_its_topic()
     {
         using var target = _cluster.Successor(1, Listener, ("logcluster.backup.url", ""));

@@ -438,6 +438,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                         Partition = lowest.Partition,
                         Offset = offset,
                         Metadata = lowest.Metadata,
+                        IsRocketMq = lowest.IsRocketMq,
                     }
                 );
             }

@@ -113,13 +113,18 @@ internal sealed class Selection
             ? RocketMqTopics.OwnerOf(topic)
             : null;
 
+    private IEnumerable<string> SourcesOf(string topic) =>
+        RocketMqTopics.ParseSources(
+            Settings[ConfigResource.Topic(topic)].FirstOrDefault(one => one.Name == RocketMqTopics.SourcesKey)?.Value
+        );
+
     private List<SavedTopic> FindReaderTopics()
     {
         var names = Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
         var readers = Point.Positions.Where(one => names.Contains(one.Topic)).Select(one => Resource.Group(one.Group)).ToHashSet();
         return Point.Topics.FindAll(topic =>
             OwnerOf(topic.Name) is { } owner
-            && readers.Contains(owner)
+            && (readers.Contains(owner) || names.Overlaps(SourcesOf(topic.Name)))
             && !names.Contains(topic.Name)
             && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name)
         );

@@ -28,6 +28,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 Partition = one.Partition.Partition,
                 Offset = one.Offset,
                 Metadata = one.Metadata,
+                IsRocketMq = one.IsRocketMq,
             }),
         };
     }
@@ -114,7 +115,8 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 new(one.Topic, one.Partition),
                 one.TopicId,
                 one.Offset + node.Failpoints.OffsetError,
-                one.Metadata
+                one.Metadata,
+                one.IsRocketMq
             ));
         BackupContext.Check(await node.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
     }

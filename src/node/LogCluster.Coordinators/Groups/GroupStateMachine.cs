@@ -1,7 +1,10 @@
+using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Replication;
+using LogCluster.Rules;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
@@ -185,14 +188,24 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             from entry in _table.MarkerEndOffset > markerOffset ? _table.All : []
             where entry.MarkerEndOffset > markerOffset
             from one in entry.Offsets.All
-            select new GroupPosition(entry.Id, new(one.Topic, one.Partition), one.Offset.TopicId, one.Offset.Offset, one.Offset.Metadata);
+            select new GroupPosition(
+                entry.Id,
+                new(one.Topic, one.Partition),
+                one.Offset.TopicId,
+                one.Offset.Offset,
+                one.Offset.Metadata,
+                entry.Group is ClassicGroup { IsRocketMq: true }
+            );
         return new ShardPositions([.. positions], _table.MarkerEndOffset);
     }
 
     /// <summary>Commits offsets from a backup. The group need not be empty, because a <see cref="RestorePause"/> follows.</summary>
-    public Decision<ErrorCode> RestorePositions(string groupId, IEnumerable<GroupPosition> positions)
+    public Decision<ErrorCode> RestorePositions(string groupId, IReadOnlyList<GroupPosition> positions)
     {
         var decision = DecisionFor(_table.Find(groupId));
+        // Without its protocol, the offsets of a RocketMQ group would expire.
+        if (_table.Find(groupId)?.Group is null && positions.Any(one => one.IsRocketMq) && decision.Image.IsFinalizedAt(ReleaseLevel.V012))
+            decision.Apply(GroupRecords.Group(groupId, RocketMqMembership.RecordOf([], generation: 1, decision.TimestampMs)));
         foreach (var one in positions)
         {
             var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.TimestampMs, null, one.TopicId);
