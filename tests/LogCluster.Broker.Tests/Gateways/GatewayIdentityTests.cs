@@ -1,9 +1,11 @@
+using LogCluster.Broker.Tests.RocketMq;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 
 namespace LogCluster.Broker.Tests.Gateways;
@@ -26,6 +28,34 @@ public sealed class GatewayIdentityTests
         ("listener.name.plaintext.plain.sasl.jaas.config", Jaas),
         ("listener.name.one.plain.sasl.jaas.config", Jaas),
     ];
+
+    [Fact]
+    public void A_waiting_fetch_gets_no_RocketMQ_dead_letter_of_a_forbidden_topic() =>
+        Run(
+            async (cluster, admin) =>
+            {
+                await admin.AddAclsAsync(
+                    AclRequests.Allow(AclOperation.Read, Resource.Group("*"), "shop"),
+                    AclRequests.Allow(AclOperation.Read, Resource.Topic(Topic), "shop")
+                );
+                using var client = await cluster.ConnectGatewayAsync();
+                await client.LogInAsync("shop");
+                for (var node = 1; node <= 3; node++)
+                {
+                    using var consumer = await cluster.OpenRocketMqAsync(node);
+                    consumer.Credentials = ("admin", "p");
+                    await consumer.FailAsync($"g{node}", Topic, -1);
+                    await cluster.PassAsync(1);
+                    var fetch = Requests.Fetch(12, $"g{node}.rmq.dlq", default, offset: 1);
+                    Assert.Equal(ErrorCode.None, (await client.CallAsync(fetch, 12)).Only().ErrorCode);
+                    (fetch.MinBytes, fetch.MaxWaitMs) = (1, 10_000);
+                    var waiting = client.CallAsync(fetch, 12);
+                    await consumer.FailAsync($"g{node}", "secret", -1);
+                    Assert.Equal(ErrorCode.TopicAuthorizationFailed, (await waiting).Only().ErrorCode);
+                }
+            },
+            [.. WithLogins, RocketMqClient.Listener]
+        );
 
     [Fact]
     public void Rules_by_host_and_the_audit_log_see_the_client_on_every_node() =>
