@@ -58,4 +58,22 @@ public sealed class RocketMqMemoryTests
             Assert.Equal(0, pool.UsedBytes);
         });
     }
+
+    [Fact]
+    public void A_batch_is_cached_only_until_its_last_message_is_pulled()
+    {
+        using var broker = new TestBroker(Listener);
+        var pool = broker.Node.Budgets!.All.Single(one => one.Name == "RocketMQ clients");
+        broker.Run(async kafka =>
+        {
+            using var client = await broker.OpenRocketMqAsync();
+            await kafka.CreateTopicAsync("t");
+            await kafka.ProduceAsync("t", Batches.Of([.. Enumerable.Repeat(new string('x', 2_000), 100)]));
+            for (var offset = 0; offset < 100; )
+            {
+                offset += MessagesOf(await client.PullAsync("g", "t", offset).ExpectAsync()).Count;
+                Assert.Equal(offset < 100, pool.UsedBytes > 200_000);
+            }
+        });
+    }
 }

@@ -26,16 +26,14 @@ internal sealed class BatchDecoder(RocketMqContext node)
     public static long MemoryBytesOf(in PartitionRead read, int recordBytesMax) =>
         (2L * read.LengthBytes) + recordBytesMax + ExcerptBytesMax + Math.Min(recordBytesMax, Message.BodyBytesMax);
 
-    /// <summary>Decodes consecutive offset ranges on demand. Throws <see cref="InvalidDataException"/> for a corrupt batch.</summary>
-    /// <param name="recordBytesMax">The last range ends before a compressed record that is larger.</param>
-    public IEnumerable<DecodedRange> Decode(TopicIdPartition partition, PartitionRead read, long offset, int recordBytesMax)
+    /// <summary>Adds the messages of a read to a pull. Throws <see cref="InvalidDataException"/> for a corrupt batch.</summary>
+    /// <param name="recordBytesMax">Decoding stops before a compressed record that is larger.</param>
+    /// <returns>The size of that record if the pull has room for more messages; otherwise 0.</returns>
+    public int DecodeInto(PullBuilder pull, TopicIdPartition partition, in PartitionRead read, int recordBytesMax)
     {
-        if (FindCached(partition, read) is { } cached && cached.FromOffset <= offset && offset < cached.NextOffset)
-        {
-            yield return cached;
-            yield break;
-        }
-
+        if (TryAddCached(pull, partition, read))
+            return 0;
+        var offset = pull.Response.NextOffset;
         using var bytes = new PooledBuffer(read.LengthBytes);
         read.Slice!.CopyTo(0, bytes.Span);
         for (var at = 0; RecordBatchView.TryRead(bytes.Span[at..], out var batch) == BatchReadStatus.Complete; )
@@ -47,25 +45,47 @@ internal sealed class BatchDecoder(RocketMqContext node)
                 header.IsControl || read.IsAborted(header)
                     ? new(offset, header.NextOffset, [])
                     : Decode(partition, batch, offset, recordBytesMax);
-            yield return range;
+            var isAdded = pull.TryAdd(range);
+            if (!isAdded && range.Messages.Count >= CachedRecordsMin)
+                Cache((partition, header.BaseOffset, header.Crc), range);
+            if (pull.IsFull)
+                break;
             if (range.NextOffset < header.NextOffset)
-                yield break;
+                return range.UnreadRecordBytes;
             at += header.SizeBytes;
         }
+
+        return 0;
     }
 
-    private DecodedRange? FindCached(TopicIdPartition partition, in PartitionRead read)
+    private bool TryAddCached(PullBuilder pull, TopicIdPartition partition, in PartitionRead read)
     {
         if (_cache.Count == 0 || read.LengthBytes < RecordBatchLayout.HeaderSizeBytes)
-            return null;
+            return false;
         Span<byte> start = stackalloc byte[RecordBatchLayout.HeaderSizeBytes];
         read.Slice!.CopyTo(0, start);
-        return RecordBatchHeader.TryRead(start, out var header) == BatchReadStatus.Complete
-            ? _cache.Find((partition, header.BaseOffset, header.Crc))
-            : null;
+        if (RecordBatchHeader.TryRead(start, out var header) != BatchReadStatus.Complete)
+            return false;
+        var (key, offset) = ((partition, header.BaseOffset, header.Crc), pull.Response.NextOffset);
+        if (_cache.Find(key) is not { } cached || offset < cached.FromOffset || offset >= cached.NextOffset)
+            return false;
+        // A consumer with a backlog would otherwise fill the cache with consumed batches.
+        if (pull.TryAdd(cached))
+            _cache.Remove(key);
+        return true;
     }
 
-    private DecodedRange Decode(TopicIdPartition partition, in RecordBatchView batch, long offset, int recordBytesMax)
+    private void Cache((TopicIdPartition, long BaseOffset, uint Crc) key, DecodedRange range)
+    {
+        _cache.Set(key, range, range.MemoryBytes);
+        node.Spawn(async () =>
+        {
+            await node.DelayAsync(CacheMs);
+            _cache.Remove(key);
+        });
+    }
+
+    private static DecodedRange Decode(TopicIdPartition partition, in RecordBatchView batch, long offset, int recordBytesMax)
     {
         var (messages, bytes) = (new List<Message>(), 0L);
         using var records = new RecordReader(batch) { BufferBytesMax = recordBytesMax };
@@ -78,23 +98,19 @@ internal sealed class BatchDecoder(RocketMqContext node)
         }
 
         if (records.UnreadRecordBytes is > 0 and <= RecordReader.RecordBytesMax)
-            return new(offset, messages is [.., var last] ? last.Offset + 1 : offset, messages, records.UnreadRecordBytes);
+            return new(offset, messages is [.., var last] ? last.Offset + 1 : offset, messages, bytes, records.UnreadRecordBytes);
         if (records.Fault != RecordFault.None)
             throw new InvalidDataException($"The batch at offset {batch.BaseOffset} cannot be read: {records.Fault.Describe()}");
-        var range = new DecodedRange(offset, bytes < ExcerptBytesMax ? batch.Header.NextOffset : messages[^1].Offset + 1, messages);
-        if (messages.Count < CachedRecordsMin)
-            return range;
-        var key = (partition, batch.BaseOffset, batch.Header.Crc);
-        _cache.Set(key, range, bytes);
-        node.Spawn(async () =>
-        {
-            await node.DelayAsync(CacheMs);
-            _cache.Remove(key);
-        });
-        return range;
+        return new(offset, bytes < ExcerptBytesMax ? batch.Header.NextOffset : messages[^1].Offset + 1, messages, bytes);
     }
 }
 
 /// <summary>The visible messages of one batch in an offset range. Readers share them, and must not change them.</summary>
 /// <param name="UnreadRecordBytes">The size of the next record if decoding it requires more memory; otherwise 0.</param>
-internal sealed record DecodedRange(long FromOffset, long NextOffset, List<Message> Messages, int UnreadRecordBytes = 0);
+internal sealed record DecodedRange(
+    long FromOffset,
+    long NextOffset,
+    List<Message> Messages,
+    long MemoryBytes = 0,
+    int UnreadRecordBytes = 0
+);

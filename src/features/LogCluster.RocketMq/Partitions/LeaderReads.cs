@@ -76,7 +76,7 @@ internal sealed class LeaderReads(RocketMqContext node)
             await pool.AcquireAsync(memoryBytes, cancellation: node.Host.Stopping);
             try
             {
-                recordBytes = builder.Add(_decoder.Decode(id, read, response.NextOffset, recordBytesMax));
+                recordBytes = _decoder.DecodeInto(builder, id, read, recordBytesMax);
                 Invariant.Check(recordBytes == 0 || recordBytes > recordBytesMax);
             }
             catch (InvalidDataException)

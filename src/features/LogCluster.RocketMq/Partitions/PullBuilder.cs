@@ -27,22 +27,18 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
         || Response.ScannedBytes >= ScannedBytesMax
         || _filter?.Steps >= FilterStepsMax;
 
-    /// <summary>Adds messages until the response is full. Returns the size of a record that was too large to decode, or 0.</summary>
-    public int Add(IEnumerable<DecodedRange> ranges)
+    /// <summary>Adds the messages of a range. Returns false if the response is full before the last one.</summary>
+    public bool TryAdd(DecodedRange range)
     {
-        foreach (var range in ranges)
+        Invariant.Check(range.FromOffset <= Response.NextOffset);
+        if (!range.Messages.TrueForAll(message => message.Offset < Response.NextOffset || TryAdd(message)))
         {
-            Invariant.Check(range.FromOffset <= Response.NextOffset);
-            if (!range.Messages.TrueForAll(message => message.Offset < Response.NextOffset || TryAdd(message)))
-                return 0;
-            Response.NextOffset = Math.Max(Response.NextOffset, range.NextOffset);
-            if (IsFull)
-                return 0;
-            if (range.UnreadRecordBytes > 0)
-                return range.UnreadRecordBytes;
+            Invariant.Check(IsFull);
+            return false;
         }
 
-        return 0;
+        Response.NextOffset = Math.Max(Response.NextOffset, range.NextOffset);
+        return true;
     }
 
     public PulledMessages Build()
