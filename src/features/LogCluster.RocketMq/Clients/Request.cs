@@ -11,7 +11,11 @@ namespace LogCluster.RocketMq.Clients;
 /// <param name="name">The name of the request, for the audit log.</param>
 internal sealed class Request(RocketMqContext node, RemotingClient client, Command command, string name) : IDisposable
 {
+    /// <summary>The memory for the properties of a usual message, which an admitted request gets even from a full pool.</summary>
+    private const int AllowanceBytes = 8 << 10;
+
     private MemoryBudget? _pool;
+    private long _guaranteedBytes;
     private long _deliveryBytes;
     private bool _isDisposed;
 
@@ -70,14 +74,18 @@ internal sealed class Request(RocketMqContext node, RemotingClient client, Comma
         }
 
         await _pool.AcquireAsync(bytes, cancellation: client.Connection.Closing);
-        ReservedBytes = bytes;
+        (ReservedBytes, _guaranteedBytes) = (bytes, bytes + AllowanceBytes);
     }
 
     /// <summary>Reserves more memory without waiting, because other requests may wait for the memory that this one holds.</summary>
     public void Reserve(long bytes)
     {
         Invariant.Check(_pool is not null && !_isDisposed && bytes >= 0);
-        ReservedBytes += _pool.TryAcquire(bytes) ? bytes : throw OutOfMemory(_pool);
+        if (ReservedBytes + bytes <= _guaranteedBytes)
+            _pool.Charge(bytes);
+        else if (!_pool.TryAcquire(bytes))
+            throw OutOfMemory(_pool);
+        ReservedBytes += bytes;
     }
 
     /// <summary>Replaces the reservation for messages that the request reads. It holds none while it waits.</summary>
