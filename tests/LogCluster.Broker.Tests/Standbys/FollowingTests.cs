@@ -2,15 +2,12 @@ using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
-using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
 namespace LogCluster.Broker.Tests.Standbys;

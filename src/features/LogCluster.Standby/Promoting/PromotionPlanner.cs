@@ -72,19 +72,20 @@ internal static class PromotionPlanner
         );
         var positions = plan
             .Contents.PositionsOf(topic.Entry)
-            .Select(one => At(one.Group, one.Partition, Math.Min(one.Offset, ends[one.Partition]), one.Metadata))
+            .Select(one => At(one, one.Partition, Math.Min(one.Offset, ends[one.Partition]), one.Metadata))
             .ToList();
         // Without an offset, auto.offset.reset=latest would skip the records of a partition that was added after the sync point.
         var added =
-            from name in positions.Select(one => one.Group).Distinct(StringComparer.Ordinal)
+            from known in positions.DistinctBy(one => one.Group, StringComparer.Ordinal)
             from index in topic.Image.Partitions.Keys.Skip(ends.Count)
-            select At(name, index, assessment.Logs.Find(topic.Image.Id, index)?.StartOffset ?? 0, "");
+            select At(known, index, assessment.Logs.Find(topic.Image.Id, index)?.StartOffset ?? 0, "");
         return [.. positions, .. added];
 
-        SavedPosition At(string group, int partition, long offset, string metadata) =>
+        SavedPosition At(SavedPosition ofGroup, int partition, long offset, string metadata) =>
             new()
             {
-                Group = group,
+                Group = ofGroup.Group,
+                IsRocketMq = ofGroup.IsRocketMq,
                 Topic = topic.Name,
                 Partition = partition,
                 Offset = offset,

@@ -1,7 +1,6 @@
 using LogCluster.Backup.Restoring;
 using LogCluster.Backup.Steps;
 using LogCluster.Coordinators.ShareStates;
-using LogCluster.Protocol.GroupRecords;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Runtime;
 

@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;

@@ -1,11 +1,8 @@
 using System.CommandLine;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Rpc;
 using LogCluster.Security;
-using LogCluster.Wording;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;

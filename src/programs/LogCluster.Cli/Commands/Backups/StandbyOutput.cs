@@ -1,9 +1,7 @@
 using System.Diagnostics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Rpc;
 using LogCluster.Wording;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
