@@ -16,6 +16,6 @@ internal sealed class QueueChurner(ClusterWorkload source, SimulatedCluster stan
         while (HasCopy())
             await Delay(100);
 
-        bool HasCopy() => standby.Truth.Newest.Topics.Keys.Any(topic => topic.EndsWith(queue, StringComparison.Ordinal));
+        bool HasCopy() => standby.Truth.Newest.Topics.Keys.Any(topic => topic.StartsWith(queue, StringComparison.Ordinal));
     }
 }
