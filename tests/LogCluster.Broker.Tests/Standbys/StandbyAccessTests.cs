@@ -1,3 +1,4 @@
+using LogCluster.Admin.Moves;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Backups;
@@ -107,6 +108,35 @@ public sealed class StandbyAccessTests
                 await west.ExecuteAsync(new() { Command = StandbyCommand.Stop });
                 Assert.Equal([SystemTopic.Offsets.Name, "local"], west.Image.Topics.Keys);
             }
+        );
+
+    [Fact]
+    public void Replica_tools_see_the_hidden_topics_and_can_move_them() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                await west.FollowAsync(east);
+                using var admin = west.OpenAdmin(1);
+                Assert.DoesNotContain(Name, (await admin.Cluster.DescribeAsync(null)).Topics.Keys, StringComparer.Ordinal);
+                var (layout, _) = await LayoutReader.ReadAsync(admin);
+                Assert.Equal(
+                    [SystemTopic.SyncPoints.Name, Name],
+                    layout.Partitions.Select(one => one.Id.Topic).Order(StringComparer.Ordinal)
+                );
+
+                await admin.Reassignments.ReassignAsync(layout.Partitions.Select(one => (one.Id, (IReadOnlyList<int>?)[2, 3])));
+                await east.FillAsync(10, 10);
+                await west.SyncAsync();
+                Assert.Empty(west.Node(1).Replicas!.Partitions.All);
+                await west.PromoteAsync();
+                Assert.Equal(
+                    east.Node(2).Replicas!.Partitions.Find(Name, 0)!.Log.LogEndOffset,
+                    west.Node(2).Replicas!.Partitions.Find(Name, 0)!.Log.LogEndOffset
+                );
+            },
+            count: 3
         );
 
     [Fact]

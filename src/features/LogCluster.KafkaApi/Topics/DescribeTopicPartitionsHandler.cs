@@ -29,7 +29,7 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
         var names =
             request.Topics.Count == 0
                 ? image.Topics.Keys.Where(name =>
-                    !image.IsHidden(name) && context.Access.Allows(AclOperation.Describe, Resource.Topic(name))
+                    (request.WantsHidden || !image.IsHidden(name)) && context.Access.Allows(AclOperation.Describe, Resource.Topic(name))
                 )
                 : request.Topics.Select(topic => topic.Name).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
         var cursor = request.Cursor;
@@ -47,7 +47,7 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
             }
 
             var operations = context.Access.OperationsOn(Resource.Topic(name));
-            if (image.FindTopic(name) is not { } topic || image.IsHidden(name))
+            if (image.FindTopic(name) is not { } topic || (image.IsHidden(name) && !request.WantsHidden))
             {
                 unknown.Add(Unknown(name, operations));
                 continue;

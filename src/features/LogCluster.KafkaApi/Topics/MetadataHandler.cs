@@ -61,7 +61,8 @@ public sealed class MetadataHandler(
             [
                 .. image
                     .Topics.Values.Where(topic =>
-                        !image.IsHidden(topic.Name) && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
+                        (request.WantsHidden || !image.IsHidden(topic.Name))
+                        && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
                     )
                     .Select(topic => Describe(image, topic)),
             ]
@@ -69,7 +70,7 @@ public sealed class MetadataHandler(
             [
                 .. wanted
                     .DistinctBy(topic => (topic.TopicId.IsZero ? topic.Name : null, topic.TopicId))
-                    .Select(topic => Find(image, topic, failures, context)),
+                    .Select(topic => Find(image, topic, failures, context, request.WantsHidden)),
             ];
         foreach (
             var topic in response.Topics.Where(topic =>
@@ -115,13 +116,14 @@ public sealed class MetadataHandler(
         MetadataImage image,
         MetadataRequest.MetadataRequestTopic wanted,
         SortedDictionary<string, ErrorCode>? failures,
-        RequestContext context
+        RequestContext context,
+        bool wantsHidden
     )
     {
         var byId = wanted.Name is null || !wanted.TopicId.IsZero;
         var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
         var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
-        if (topic is not null && denial is null && !image.IsHidden(topic.Name))
+        if (topic is not null && denial is null && (wantsHidden || !image.IsHidden(topic.Name)))
             return Describe(image, topic);
         if (topic is not null && denial is null && !byId)
             return DescribeHidden(image, topic);

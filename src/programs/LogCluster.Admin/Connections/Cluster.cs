@@ -374,17 +374,19 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>Describes topics by name: null for all topics, an empty list for the brokers only. Never creates a topic.</summary>
-    public async Task<ClusterMetadata> DescribeAsync(IEnumerable<string>? topics)
+    /// <param name="withHidden">Includes the topics of a restore or a standby, whose replicas exist although clients cannot use them.</param>
+    public async Task<ClusterMetadata> DescribeAsync(IEnumerable<string>? topics, bool withHidden = false)
     {
         var request = new MetadataRequest
         {
             Topics = topics?.Select(topic => new MetadataRequest.MetadataRequestTopic { Name = topic }).ToList(),
             AllowAutoTopicCreation = false,
+            WantsHidden = withHidden,
         };
         using var response = await CallAnyAsync(any => any.SendAsync(request));
         response.Body.ErrorCode.ThrowIfError("Metadata");
         _brokers = ClusterMetadata.From(response.Body);
-        if (_brokers.Topics.Count > 0)
+        if (_brokers.Topics.Count > 0 && !withHidden)
             _topics = _brokers;
         return _brokers;
     }

@@ -74,7 +74,7 @@ public static class NodeChecks
         var elsewhere = await FindRunningElsewhereAsync(admin.Cluster);
         var brokers = await admin.Nodes.DescribeBrokersAsync();
         var known = brokers.Select(broker => broker.Info.Id.Value).ToHashSet();
-        var withReplicas = (await admin.Cluster.DescribeAsync(null))
+        var withReplicas = (await admin.Cluster.DescribeAsync(null, withHidden: true))
             .Topics.Values.SelectMany(topic => topic.Partitions)
             .SelectMany(partition => partition.Replicas)
             .ToHashSet();

@@ -59,7 +59,7 @@ internal static class PartitionChecks
     {
         // The metadata omits brokers that the controller has fenced.
         var present = (await admin.Cluster.DescribeAsync([])).Brokers.Keys.Except(silent).ToHashSet();
-        var waiting = (await admin.Topics.DescribeAsync(null))
+        var waiting = (await admin.Topics.DescribeAsync(null, withHidden: true))
             .SelectMany(topic => topic.Partitions)
             .Where(partition => partition.IsInDoubt && !present.IsSupersetOf(partition.Replicas))
             .ToList();
@@ -112,7 +112,7 @@ internal static class PartitionChecks
 
     private static async Task<(List<PartitionPlace> Places, IReadOnlySet<int> Silent)> PlacesAsync(AdminClient admin)
     {
-        var metadata = await admin.Cluster.DescribeAsync(null);
+        var metadata = await admin.Cluster.DescribeAsync(null, withHidden: true);
         var silent = await FindDownAsync(admin.Cluster);
         if (admin.Cluster.Gaps.WrongAddress is { } wrong)
             silent.Remove(wrong.Broker);

@@ -24,7 +24,7 @@ internal static class StopCheck
             .Where(broker => !broker.IsFenced && broker.Responds && broker.Info.Id != node)
             .Select(broker => broker.Info.Id.Value)
             .ToHashSet();
-        var topics = (await admin.Cluster.DescribeAsync(null))
+        var topics = (await admin.Cluster.DescribeAsync(null, withHidden: true))
             .Topics.Values.Where(topic => topic.Partitions.Any(partition => partition.Replicas.Contains(node.Value)))
             .ToList();
         var minima = await admin.Configs.MinInSyncAsync(topics.Select(topic => topic.Name));

@@ -14,7 +14,7 @@ public static class LayoutReader
         var leaving = underWay.ToDictionary(move => move.Partition, move => move.Removing);
         var brokers = await admin.Nodes.DescribeBrokersAsync();
         var sizes = (await admin.Directories.DescribeAsync()).SelectMany(directory => directory.Logs).ToLookup(log => log.Partition);
-        var places = (await admin.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
+        var places = (await admin.Cluster.DescribeAsync(null, withHidden: true)).Topics.Values.SelectMany(topic => topic.Places);
         // The layout says which brokers are out of service.
         admin.Cluster.Gaps.Take();
         return (

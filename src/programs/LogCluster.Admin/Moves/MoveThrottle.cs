@@ -116,7 +116,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
     {
         if (underWay.Count > 0)
             return;
-        var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Keys;
+        var topics = (await admin.Cluster.DescribeAsync(null, withHidden: true)).Topics.Keys;
         var limited = (await admin.Configs.ReadTopicsAsync(topics, LeaderReplicas, FollowerReplicas))
             .Where(config => config.Value is not ("" or EveryReplica))
             .Select(config => config.Topic)

@@ -8,7 +8,7 @@ public sealed class ForcedElection(AdminClient admin)
     /// <summary>Finds the partitions that have no leader, but a replica on a broker in service.</summary>
     public async Task<List<TopicPartition>> PlanAsync()
     {
-        var metadata = await admin.Cluster.DescribeAsync(null);
+        var metadata = await admin.Cluster.DescribeAsync(null, withHidden: true);
         return
         [
             .. metadata

@@ -15,7 +15,7 @@ public sealed class TopicClient(Cluster cluster)
     /// Describes the named topics, or all if <c>names</c> is null, with pagination where supported (KIP-966). Throws if any topic has an
     /// error.
     /// </summary>
-    public async Task<IReadOnlyList<TopicInfo>> DescribeAsync(IReadOnlyCollection<string>? names)
+    public async Task<IReadOnlyList<TopicInfo>> DescribeAsync(IReadOnlyCollection<string>? names, bool withHidden = false)
     {
         var broker = await cluster.AnyAsync();
         if (!broker.Supports(ApiKey.DescribeTopicPartitions))
@@ -35,6 +35,7 @@ public sealed class TopicClient(Cluster cluster)
                 Topics = [.. (names ?? []).Select(name => new DescribeTopicPartitionsRequest.TopicRequest { Name = name })],
                 ResponsePartitionLimit = PagePartitionsMax,
                 Cursor = cursor,
+                WantsHidden = withHidden,
             };
             using var response = await broker.SendAsync(request);
             foreach (var topic in response.Body.Topics)

@@ -22,7 +22,7 @@ internal static class BrokerApi
                 .Where(disk => disk.Broker.Value == broker)
                 .SelectMany(disk => disk.Logs)
                 .ToLookup(log => log.Partition, log => (long?)log.Bytes);
-            var replicas = (await admin.Cluster.DescribeAsync(null))
+            var replicas = (await admin.Cluster.DescribeAsync(null, withHidden: true))
                 .Topics.Values.SelectMany(topic => topic.Places)
                 .Where(place => place.Info.Replicas.Contains(broker))
                 .Select(place => new ReplicaRow(

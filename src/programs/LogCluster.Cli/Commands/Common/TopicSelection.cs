@@ -48,14 +48,16 @@ internal static class TopicSelection
     /// <summary>Expands a selection to its partitions. Fails the command when a topic or partition does not exist.</summary>
     public static async Task<SortedSet<TopicPartition>> ResolveAsync(
         AdminClient admin,
-        IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected
+        IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected,
+        bool withHidden = false
     )
     {
         var metadata = await admin.Cluster.DescribeAsync(
             selected
                 .SelectMany(entry => new[] { entry.Topic, AsPartition(entry.Topic)?.Topic })
                 .OfType<string>()
-                .Distinct(StringComparer.Ordinal)
+                .Distinct(StringComparer.Ordinal),
+            withHidden
         );
         var found = new SortedSet<TopicPartition>();
         foreach (var (typed, listed) in selected)

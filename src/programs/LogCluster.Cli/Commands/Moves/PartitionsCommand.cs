@@ -73,7 +73,8 @@ internal static class PartitionsElectCommand
                     ? null
                     : await TopicSelection.ResolveAsync(
                         context.Admin,
-                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
+                        withHidden: true
                     );
             if (context.IsDryRun || (context.Get(unclean) && !context.Get(execute)))
             {
@@ -92,7 +93,7 @@ internal static class PartitionsElectCommand
 
     private static async Task PreviewAsync(CommandContext context, SortedSet<TopicPartition>? selected, bool isUnclean)
     {
-        var places = (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
+        var places = (await context.Cluster.DescribeAsync(null, withHidden: true)).Topics.Values.SelectMany(topic => topic.Places);
         using var rows = context.List("No partition requires an election.", "topic", "partition", "result");
         foreach (var (id, info) in places.Where(place => selected?.Contains(place.Id) != false))
         {
@@ -179,7 +180,8 @@ internal static class PartitionsMoveCommand
                     execute,
                     await TopicSelection.ResolveAsync(
                         context.Admin,
-                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
+                        withHidden: true
                     )
                 );
             var brokers = context.Get(to) is { } text ? Parse(text) : null;
@@ -188,7 +190,8 @@ internal static class PartitionsMoveCommand
                 throw new LogctlException($"Broker {unknown} is not part of the cluster.");
             var selected = await TopicSelection.ResolveAsync(
                 context.Admin,
-                await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+                await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
+                withHidden: true
             );
             var cancelled = brokers is null
                 ? (await context.Admin.Reassignments.ListAsync()).IntersectBy(selected, move => move.Partition).ToList()
@@ -198,7 +201,8 @@ internal static class PartitionsMoveCommand
             if (selected.Count == 0)
                 throw new LogctlException("None of these partitions is being reassigned.");
             var metadata = await context.Cluster.DescribeAsync(
-                selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)
+                selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
+                withHidden: true
             );
             var results = context.Get(execute)
                 ? await context.Admin.Reassignments.ReassignAsync(selected.Select(partition => (partition, (IReadOnlyList<int>?)brokers)))

@@ -86,7 +86,7 @@ internal static class ClusterForgetCommand
 
     private static async Task CheckReplicasAsync(AdminClient admin, IReadOnlySet<int> nodes)
     {
-        var places = (await admin.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places).ToList();
+        var places = (await admin.Cluster.DescribeAsync(null, withHidden: true)).Topics.Values.SelectMany(topic => topic.Places).ToList();
         foreach (var node in nodes)
         {
             if (places.FindAll(place => place.Info.Replicas.Contains(node)) is { Count: > 0 } left)
