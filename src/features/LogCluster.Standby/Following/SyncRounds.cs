@@ -29,6 +29,9 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     /// <summary>The monotonic time since which each topic has been behind in every round.</summary>
     private Dictionary<string, long> _failingSinceMs = [];
 
+    /// <summary>The duration of the last snapshot.</summary>
+    private long _snapshotMs;
+
     /// <summary>The newest point from the source, against which the status measures the lag. Any thread may read it.</summary>
     public IndexedPoint? Latest { get; private set; }
 
@@ -44,8 +47,9 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
         var before = await Assessment.TakeAsync(node, State, store);
         var (timeMs, startMs) = (node.Time.WallClockMs(), node.MonotonicMs);
         var point = new IndexedPoint(await source.TakePointAsync(request, before.Stored?.Sync));
-        // One slow snapshot must not make the next sync point late.
-        DueMs = startMs + Math.Max(IntervalMs, Math.Min(DutyCycle * (node.MonotonicMs - startMs), State.LagMs / 4));
+        // One slow snapshot must not delay the next sync point, and no number of them may make it late.
+        (var previousMs, _snapshotMs) = (_snapshotMs, node.MonotonicMs - startMs);
+        DueMs = startMs + Math.Max(IntervalMs, Math.Min(DutyCycle * Math.Min(previousMs, _snapshotMs), State.LagMs / 4));
         // Equal times mean that a topic is current, so a clock that goes back must not repeat one.
         while (before.Stored?.Topics.Exists(topic => topic.TimeMs == timeMs) == true)
             timeMs--;

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using Microsoft.Extensions.Logging;
@@ -29,7 +30,8 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
                 LogRetentionDeleted(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
             else if (removal.Cause == RemovalCause.Space)
                 LogFinishedRemovedEarly(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1);
-            else
+            // A standby replaces its sync point every few seconds.
+            else if (partition.TopicPartition.Topic != SystemTopic.SyncPoints.Name)
                 LogRecordsRemoved(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
         }
     }
