@@ -107,7 +107,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
         private async Task<short?> TryCopyAsync(long producerId, short epoch, bool commits)
         {
             while (ledger.CopyCount >= ledger.EventCount)
-                await Delay(5);
+                await Delay(20);
             foreach (var id in PartitionsOf(BackupLedger.Copies))
             {
                 using var batch = new RecordBatchBuilder

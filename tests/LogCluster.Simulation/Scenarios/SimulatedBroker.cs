@@ -30,6 +30,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     private readonly TraceLoggerFactory _logging = new(world, name);
     private BrokerNode? _node;
+    private SimulatedContext? _life;
     private ReloadCheck? _reloads;
     private bool _isUp;
     private bool _isStopping;
@@ -96,6 +97,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public bool IsAlive => Machine.Context.IsAlive;
 
+    /// <summary>True from the launch until the process ends.</summary>
+    public bool IsRunning => _life?.IsAlive == true;
+
     /// <summary>True from when clients can connect until the process ends.</summary>
     public bool IsUp => IsAlive && _isUp;
 
@@ -147,7 +151,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         if (world.ChecksReloads)
             _reloads ??= new ReloadCheck(world, Machine, () => IsSound ? _node : null);
         var disk = bug?.Wrap(Machine.Disk) ?? Machine.Disk;
-        var life = Machine.Context;
+        var life = _life = Machine.Context;
         var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
             OpenS3 = _ => world.Bucket.Open(Machine),

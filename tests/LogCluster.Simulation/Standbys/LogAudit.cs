@@ -32,7 +32,7 @@ internal sealed class LogAudit(SimulatedWorld world, Site[] sites)
         {
             for (var id = 1; id <= site.Cluster.Ids.Count; id++)
             {
-                foreach (var replica in site.Cluster[id].IsAlive ? site.Cluster[id].Replicas : [])
+                foreach (var replica in site.Cluster[id].IsRunning ? site.Cluster[id].Replicas : [])
                 {
                     if (!_progress.TryGetValue(replica, out var progress))
                         _progress[replica] = progress = OnOpened(site, replica);

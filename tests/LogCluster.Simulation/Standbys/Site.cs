@@ -93,18 +93,21 @@ internal sealed class Site
         );
 
     /// <summary>
-    /// Stops all nodes, and appends the records of <c>recover-quorum</c> to their metadata logs. The command itself requires a dynamic
-    /// quorum. A repair starts the nodes again.
+    /// Restarts all nodes, after appending the records of <c>recover-quorum</c> to their metadata logs. The command itself requires a dynamic
+    /// quorum.
     /// </summary>
     public void RecoverQuorum()
     {
         Cluster.WaitUntilNo(Cluster.FindProblem, TimeSpan.FromMinutes(2));
         var nodes = Cluster.Ids.Select(id => Cluster[id]).ToList();
         nodes.ForEach(node => node.Crash(powerLoss: false));
-        if (!nodes.TrueForAll(node => StoppedMetadataLog.EndOffsetOf(node.Machine) == Image.NextOffset))
-            return;
+        if (nodes.TrueForAll(node => StoppedMetadataLog.EndOffsetOf(node.Machine) == Image.NextOffset))
+        {
         _world.Trace("nemesis: quorum recovery");
         nodes.ForEach(node => StoppedMetadataLog.Append(node.Machine, MetadataImageRecords.AfterMetadataLoss(Image)));
+        }
+
+        nodes.ForEach(node => _ = node.Launch());
     }
 
     private Task Delay(int milliseconds) => Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _machine.Time);

@@ -1,13 +1,14 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Simulation.Backups;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Standbys;
 
 /// <summary>
-/// Operates a standby for one round. Starting it starts the standby. Only the topic of the <see cref="LossyProducer"/> may ever be
-/// blocked, or be named as a problem of a promotion that followed a successful status.
+/// Operates a standby for one round, beginning with <c>start</c>. After a successful status, a promotion may report a problem only for the
+/// topic of the <see cref="LossyProducer"/>, which loses records in the standby too.
 /// </summary>
 internal sealed class StandbyOperator(Site standby, Site source) : RetryingClient(standby.Workload, "operator")
 {
@@ -64,7 +65,9 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
         {
             foreach (var blocked in report.Topics.Where(topic => topic.Status == CopyStatus.Blocked))
             {
-                if (blocked.Name != LossyProducer.Topic)
+                // After a restart, the source cannot tell whether its compaction has removed tombstones (decision 0040).
+                var isCompacted = blocked.Name == BackupLedger.Latest && blocked.Problem.Contains("tombstones", StringComparison.Ordinal);
+                if (blocked.Name != LossyProducer.Topic && !isCompacted)
                     throw World.Fail($"{blocked.Name} is blocked without a data loss: {blocked.Problem}");
                 var earlier = standby.MayDiscard;
                 standby.MayDiscard = topic => topic == blocked.Name || earlier(topic);
@@ -87,7 +90,7 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
         Outcome = state.Promotion;
         return
             Outcome.IsDecided
-            && Outcome.Problems.Find(one => !one.StartsWith($"{LossyProducer.Topic} ", StringComparison.Ordinal)) is { } problem
+            && Outcome.Problems.Find(one => !one.StartsWith(LossyProducer.Topic, StringComparison.Ordinal)) is { } problem
             ? throw World.Fail($"the promotion has failed after a successful status: {problem}")
             : Outcome.IsDecided;
     }

@@ -69,7 +69,7 @@ public sealed class StandbyScenario
         for (var roundsLeft = Random.Next(2, RoundsMax + 1); ; roundsLeft--)
         {
             var (application, lossy) = (
-                new SourceApplication(_primary.Workload, _ledger) { Slowdown = 4 },
+                new SourceApplication(_primary.Workload, _ledger) { Slowdown = 8 },
                 new LossyProducer(_primary.Workload)
             );
             Await("the first writes", application.Start(), lossy.Start());
@@ -138,6 +138,6 @@ public sealed class StandbyScenario
     {
         _world.Trace($"scenario: {what}");
         foreach (var task in tasks)
-            _world.RunUntil(task, TimeSpan.FromMinutes(5), what);
+            _world.RunUntil(task, TimeSpan.FromMinutes(2), what);
     }
 }
