@@ -98,6 +98,36 @@ groups:
           description: "A deleted topic cannot be restored. Enable backups, or silence this alert."
           command: "logctl backup status"
 
+      - alert: LogClusterStandbyNotReady
+        expr: max by (job) (logcluster_standby_ready) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby is not ready for a failover"
+          description: "A failover would fail, or lose more than the lag limit allows. This is expected during the initial copy."
+          command: "logctl standby status"
+
+      - alert: LogClusterStandbyLate
+        expr: logcluster_standby_sync_point_age_seconds > logcluster_standby_lag_limit_seconds
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby's sync point is {{ $value | humanizeDuration }} old"
+          description: "A failover may lose all writes since then. The source may be down or unreachable."
+          command: "logctl standby status"
+
+      - alert: LogClusterStandbyTopicBlocked
+        expr: logcluster_standby_topic_blocked == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The standby no longer copies {{ $labels.topic }}"
+          description: "The topic differs from its source. The standby may have the only copy of some records."
+          command: "logctl standby status"
+
       - alert: LogClusterConsumerStuck
         expr: logcluster_group_verdict{verdict="Stuck"} == 1
         for: 3m

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
+using LogCluster.Protocol;
 
 namespace LogCluster.Wording;
 
@@ -88,6 +89,18 @@ public static class FindingText
             Finding.BackupDamaged f => $"earlier restore points lack {Plural.Of(f.MissingCount, "object")}. "
                 + "Check the bucket's lifecycle rules, and run: logctl backup verify ADDRESS --at TIME",
             Finding.BackupWithoutKey => "the backup has no key, so it omits user credentials. Add one: logctl backup start --key-file FILE",
+            Finding.StandbySummary { Role: StandbyRole.Fenced } => "this former primary is fenced",
+            Finding.StandbySummary f => $"{(f.Role == StandbyRole.Following ? "following" : "taking over from")} {f.Source}"
+                + (f.PointAgeSeconds is { } age ? $"; the sync point is {Units.Duration(age)} old" : ""),
+            Finding.StandbyRejectsWrites { IsFenced: true } =>
+                "this cluster rejects writes. To follow the new primary, run: logctl standby start SOURCE",
+            Finding.StandbyRejectsWrites =>
+                "both clusters may reject writes until the switchover or failover ends. See: logctl standby status",
+            Finding.StandbyBlocked f =>
+                $"{f.Topic} is blocked, because {f.Reason}. To preview the repair, run: logctl standby resync {f.Topic}",
+            Finding.StandbyBehind f =>
+                $"the sync point lacks {Excerpt.OfNames([.. f.Topics])}, because {f.Reason}. See: logctl standby status",
+            Finding.StandbyNotReady f => $"the standby is not ready for a failover. {f.Problem} See: logctl standby status",
             Finding.RestoreIncomplete f =>
                 $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, and its restore point does "
                     + "not expire. Rerun the restore command to continue, or cancel it: logctl restore cancel",
@@ -195,6 +208,8 @@ public static class FindingText
                 "Kafka has no RocketMQ listeners. Retry and dead-letter topics remain as ordinary topics, without the permissions of "
                     + "their groups",
             Finding.BackupEnds => "Kafka brokers cannot be backed up. Before a rollback: logctl backup now, and then logctl backup stop",
+            Finding.StandbyEnds =>
+                "Kafka nodes would accept writes to a standby or a fenced cluster. Before a rollback, promote, stop or unfence it",
             Finding.LevelDropped => "a Kafka node would drop logcluster.version, which the next migration sets again",
             Finding.CatalogDropped f =>
                 $"A Kafka node would drop the RabbitMQ user tags, permissions, limits and parameters ({f.EntryCount} in total), and the "

@@ -16,6 +16,7 @@ public static class OwnMetadata
             PasswordHashCount = image.Credentials.Users.Keys.Count(user => image.Credentials.RabbitHashOf(user) is not null),
             OwnedResourceCount = image.Configs.Keys.Count(resource => !image.Owners.Of(resource).IsEmpty),
             AccessKeyCount = image.Credentials.AccessKeys.Count(),
+            HasStandbyRole = image.Standby.Role != StandbyRole.None,
             HasBackup = config.BackupUrl is { Length: > 0 },
         };
 }

@@ -3,6 +3,7 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Nodes;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
@@ -34,6 +35,10 @@ public abstract record Finding
                 or BackupWithoutKey
                 or RestoreIncomplete
                 or RestoreUnreleased
+                or StandbyRejectsWrites
+                or StandbyBlocked
+                or StandbyBehind
+                or StandbyNotReady
                 or QueueNameShadowed
                 or TopicShadowed
                 or SubscriberSlow
@@ -145,6 +150,21 @@ public abstract record Finding
     public sealed record RestoreIncomplete(IReadOnlyList<string> Topics) : Finding;
 
     public sealed record RestoreUnreleased(IReadOnlyList<string> Topics) : Finding;
+
+    /// <summary>The role of a cluster in a standby pair.</summary>
+    /// <param name="PointAgeSeconds">Null without a sync point.</param>
+    public sealed record StandbySummary(StandbyRole Role, string Source, double? PointAgeSeconds) : Finding;
+
+    /// <summary>The cluster is fenced, or else a switchover or failover is unfinished.</summary>
+    public sealed record StandbyRejectsWrites(bool IsFenced) : Finding;
+
+    public sealed record StandbyBlocked(string Topic, string Reason) : Finding;
+
+    public sealed record StandbyBehind(IReadOnlyList<string> Topics, string Reason) : Finding;
+
+    /// <summary>A failover would fail, or lose more than the lag limit allows.</summary>
+    /// <param name="Problem">One or more sentences.</param>
+    public sealed record StandbyNotReady(string Problem) : Finding;
 
     /// <summary>Tiered storage is failing for some partitions of a broker.</summary>
     /// <param name="Problem">The error of the first affected partition.</param>
@@ -272,6 +292,8 @@ public abstract record Finding
     public sealed record RocketMqEnds : Finding;
 
     public sealed record BackupEnds : Finding;
+
+    public sealed record StandbyEnds : Finding;
 
     public sealed record LevelDropped : Finding;
 

@@ -71,6 +71,7 @@ public static class HealthReport
                 ),
                 await CheckAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
                 await CheckAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
+                await CheckAsync("standby", async () => StandbyChecks.Of(await admin.Standby.TryDescribeAsync())),
             }.Where(check => check.Summary is not null || !check.IsHealthy),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];

@@ -166,6 +166,8 @@ public static class MigrationCheck
             yield return new Finding.AccessKeysDropped(found.AccessKeyCount);
         if (found.HasBackup)
             yield return new Finding.BackupEnds();
+        if (found.HasStandbyRole)
+            yield return new Finding.StandbyEnds();
     }
 
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
