@@ -148,7 +148,7 @@ public sealed class QueueNode
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _frontend.Topology.RunAsync));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP leaders", () => RepeatAsync(StartLeadersAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
-        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _leaders.WatchAsync));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", () => _leaders.WatchAsync(_frontend.ExchangeMeters.Sample)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP isolation", () => _frontend.Isolation.RunAsync(_frontend.Connections)));
         _cleaner.Start();
     }

@@ -386,6 +386,7 @@ public sealed class BrokerNode(
         {
             Version = Version,
             Failpoints = Probe.Node,
+            Process = Limits,
             Limits = new(Log, _metrics?.Quotas.Refusals),
         };
     }

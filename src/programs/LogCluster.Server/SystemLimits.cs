@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using LogCluster.Node.Runtime;
+using LogCluster.Server.Metrics;
 
 namespace LogCluster.Server;
 
@@ -12,7 +13,8 @@ internal static partial class SystemLimits
     /// Raises the soft open file limit to the hard limit, and returns the file and memory limits. Services default to 1,024 files for
     /// select(2), too few for a thousand topics. In a container, the container's memory limit applies.
     /// </summary>
-    public static ProcessLimits Claim() => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles());
+    public static ProcessLimits Claim() =>
+        new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles()) { CountOpenFiles = ProcessMetrics.CountOpenFiles };
 
     private static long RaiseOpenFiles()
     {

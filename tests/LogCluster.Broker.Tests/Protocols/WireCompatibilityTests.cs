@@ -64,7 +64,7 @@ public sealed class WireCompatibilityTests
         Expect(new DescribeLeaders([Queue]), kind: 17, $"02{Id} 00 01 01 00");
         Expect(new ListConnections(), kind: 17, "01 01 01 01 00");
         Expect(new CloseConnections([Queue], "r"), kind: 17, $"01 00 02{Id} 0272 00");
-        Expect(new DescribeMemory(), kind: 17, "01 00 01 01 01000101");
+        Expect(new DescribeResources(), kind: 17, "01 00 01 01 01000101");
         Expect(new CountLimitUsage("u", "v", "n"), kind: 17, "01 00 01 01 0101070402750276026e");
         Expect(new FindClientId("v", "c"), kind: 17, "01 00 01 01 0102050302760263");
         Expect(new DescribeMetadataOffset(), kind: 17, "01 00 01 01 00");

@@ -47,9 +47,12 @@ internal sealed class ClusterCalls(ApiCall call)
     {
         var node = call.Node;
         var queues = call.Visible<AmqpQueue>(host: null);
+        var published = call.Survey.ExchangesAsync();
         var leaders = await call.Survey.LeadersAsync(queues);
         var connections = await new ConnectionCalls(call).VisibleAsync(host: null);
         var totals = new QueueTotals([.. leaders.SelectMany(ofQueue => ofQueue)]);
+        var exchanges = await new ExchangeCalls(call).ListAsync(host: null);
+        var facts = await published;
         var row = Versions;
         row["management_version"] = node.Config.AmqpServerVersion;
         row["cluster_name"] = ClientLogin.ClusterNameOf(node);
@@ -59,14 +62,17 @@ internal sealed class ClusterCalls(ApiCall call)
         row["default_queue_type"] = default(QueueArguments).Type;
         row["quorum_queue_behavior"] = node.Config.AmqpQuorumQueueBehavior;
         row["user_management"] = call.Users.Obstacle ?? "on";
-        row["message_stats"] = totals.Stats;
+        row["message_stats"] = MessageStats.Of(
+            exchanges.SelectMany(exchange => new ExchangeCalls(call).FactsOf(exchange, facts)),
+            totals.Stats
+        );
         row["queue_totals"] = totals.AddCounts([]);
         row["object_totals"] = new JsonObject
         {
             ["connections"] = connections.Count,
             ["channels"] = connections.Sum(connection => connection.Channels.Count),
             ["consumers"] = totals.Consumers,
-            ["exchanges"] = (await new ExchangeCalls(call).ListAsync(host: null)).Count,
+            ["exchanges"] = exchanges.Count,
             ["queues"] = queues.Count,
         };
         row["exchange_types"] = ExchangeOperations

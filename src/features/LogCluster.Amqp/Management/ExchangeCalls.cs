@@ -1,4 +1,7 @@
 using System.Text.Json.Nodes;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -18,9 +21,25 @@ internal sealed class ExchangeCalls(ApiCall call)
             ["arguments"] = exchange.Arguments.ToJson(),
         };
 
-    public JsonObject RowOf(AmqpExchange exchange)
+    public async Task<ManagementResponse> DescribeAsync(List<AmqpExchange> exchanges)
+    {
+        var facts = await call.Survey.ExchangesAsync();
+        return call.Many(exchanges, exchange => RowOf(exchange, facts));
+    }
+
+    /// <summary>Selects an exchange's statistics. Those of a default exchange are visible only to the users of its virtual host.</summary>
+    public IEnumerable<SurveyResult.ExchangeFacts> FactsOf(
+        AmqpExchange exchange,
+        ILookup<(string, Uuid), SurveyResult.ExchangeFacts> all
+    ) =>
+        !exchange.Id.IsZero || call.AllowsOnCluster(AclOperation.Describe) || call.HostPermissions.HasPermissionIn(exchange.VirtualHost)
+            ? all[(exchange.VirtualHost, exchange.Id)]
+            : [];
+
+    private JsonObject RowOf(AmqpExchange exchange, ILookup<(string, Uuid), SurveyResult.ExchangeFacts> facts)
     {
         var row = DefinitionOf(exchange);
+        row["message_stats"] = MessageStats.Of(FactsOf(exchange, facts));
         if (exchange.Policy is { } policy)
             row["policy"] = policy.Record.Name;
         if (call.Topology.DelayQueueOf(exchange)?.Record.DelayTopic is { } topic)
@@ -57,6 +76,6 @@ internal sealed class ExchangeCalls(ApiCall call)
     public async Task<ManagementResponse> ReadAsync(string host, string name)
     {
         var found = call.Find(host, name, isQueue: false) ?? (await ListAsync(host)).Find(exchange => exchange.Name == name);
-        return call.One(found is AmqpExchange one ? RowOf(one) : null);
+        return call.One(found is AmqpExchange one ? RowOf(one, await call.Survey.ExchangesAsync()) : null);
     }
 }

@@ -113,7 +113,7 @@ internal static class ManagementApi
             ["feature-flags"] => new ClusterCalls(call).ListFeatures(),
             ["aliveness-test", var name] => call.One(call.HasHost(name) ? new() { ["status"] = "ok" } : null),
             ["vhosts"] or ["vhosts", _] => await new HostCalls(call).ReadAsync(host),
-            ["exchanges"] or ["exchanges", _] => call.Many(await new ExchangeCalls(call).ListAsync(host), new ExchangeCalls(call).RowOf),
+            ["exchanges"] or ["exchanges", _] => await new ExchangeCalls(call).DescribeAsync(await new ExchangeCalls(call).ListAsync(host)),
             ["exchanges", _, var name] => await new ExchangeCalls(call).ReadAsync(host!, Unaliased(name)),
             ["exchanges", _, var name, "bindings", "source"] => new BindingCalls(call).ListFrom(host!, Unaliased(name)),
             ["exchanges", _, var name, "bindings", "destination"] => new BindingCalls(call).ListTo(host!, name, isQueue: false),
@@ -140,7 +140,7 @@ internal static class ManagementApi
             ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),
             ["definitions" or "all-configuration"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
             // Our own list, which declares no standard exchange and so needs no permission in any virtual host.
-            ["declared-exchanges"] => call.Many(call.Visible<AmqpExchange>(host: null), new ExchangeCalls(call).RowOf),
+            ["declared-exchanges"] => await new ExchangeCalls(call).DescribeAsync(call.Visible<AmqpExchange>(host: null)),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
             ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),
             ["stopped-routes"] => new OwnedRoutes(call).ListStopped(),

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
@@ -14,23 +15,23 @@ internal sealed class NodeCalls(ApiCall call)
 {
     public async Task<ManagementResponse> ListAsync()
     {
-        var resident = await ResidentBytesAsync();
-        return call.Many(call.Node.Image.Brokers.Values, broker => RowOf(broker, resident));
+        var surveys = await ResourcesAsync();
+        return call.Many(call.Node.Image.Brokers.Values, broker => RowOf(broker, surveys));
     }
 
     public async Task<ManagementResponse> ReadAsync(string name) =>
-        call.One(Find(name) is { } broker ? RowOf(broker, await ResidentBytesAsync()) : null);
+        call.One(Find(name) is { } broker ? RowOf(broker, await ResourcesAsync()) : null);
 
     public async Task<ManagementResponse> ReadMemoryAsync(string name)
     {
         call.RequireOnCluster($"node '{name}'", AclOperation.Describe);
         if (Find(name) is not { } broker)
             return ManagementResponse.Missing;
-        JsonNode memory = (await ResidentBytesAsync()).TryGetValue(broker.Id, out var bytes)
+        JsonNode memory = (await ResourcesAsync()).TryGetValue(broker.Id, out var survey)
             ? new JsonObject
             {
                 ["strategy"] = "rss",
-                ["total"] = new JsonObject { ["rss"] = bytes },
+                ["total"] = new JsonObject { ["rss"] = survey.ResidentBytes },
             }
             : "not_available";
         return call.One(new() { ["memory"] = memory });
@@ -42,7 +43,7 @@ internal sealed class NodeCalls(ApiCall call)
             ? ManagementResponse.OfCheck(broker.IsFenced ? "The node is not running." : null)
             : ManagementResponse.Missing;
 
-    private static JsonObject RowOf(BrokerImage broker, Dictionary<NodeId, long> residentBytes)
+    private static JsonObject RowOf(BrokerImage broker, Dictionary<NodeId, SurveyResult> surveys)
     {
         var row = new JsonObject
         {
@@ -53,14 +54,24 @@ internal sealed class NodeCalls(ApiCall call)
             ["partitions"] = new JsonArray(),
             ["being_drained"] = broker.IsInControlledShutdown,
         };
-        if (residentBytes.TryGetValue(broker.Id, out var bytes))
-            row["mem_used"] = bytes;
+        if (surveys.TryGetValue(broker.Id, out var survey))
+            row["mem_used"] = survey.ResidentBytes;
+        if (survey?.Resources is not { } resources)
+            return row;
+        row["mem_limit"] = resources.MemoryBytesMax;
+        row["mem_alarm"] = resources.HasMemoryAlarm;
+        row["disk_free"] = resources.DiskFreeBytes;
+        row["disk_free_limit"] = resources.DiskFreeBytesMin;
+        row["disk_free_alarm"] = resources.HasDiskAlarm;
+        row["fd_used"] = resources.OpenFiles;
+        row["fd_total"] = resources.OpenFilesMax;
+        row["uptime"] = resources.UptimeMs;
         return row;
     }
 
     private BrokerImage? Find(string name) =>
         call.Node.Image.Brokers.Values.FirstOrDefault(broker => ClientLogin.NameOf(broker.Id) == name);
 
-    private async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
-        call.AllowsOnCluster(AclOperation.Describe) ? await call.Survey.ResidentBytesAsync() : [];
+    private async Task<Dictionary<NodeId, SurveyResult>> ResourcesAsync() =>
+        call.AllowsOnCluster(AclOperation.Describe) ? await call.Survey.ResourcesAsync() : [];
 }

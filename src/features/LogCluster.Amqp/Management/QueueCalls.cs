@@ -1,8 +1,6 @@
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
@@ -157,6 +155,9 @@ internal sealed class QueueCalls(ApiCall call)
         row["node"] = ClientLogin.NameOf(queue.LeaderOf(0, call.Node));
         row["consumers"] = totals.Consumers;
         row["message_stats"] = totals.Stats;
+        row["message_bytes"] = leaders.Sum(leader => leader.ReadyBytes + leader.UnacknowledgedBytes);
+        row["message_bytes_ready"] = leaders.Sum(leader => leader.ReadyBytes);
+        row["message_bytes_unacknowledged"] = leaders.Sum(leader => leader.UnacknowledgedBytes);
         return totals.AddCounts(row);
     }
 }
@@ -167,24 +168,7 @@ internal sealed class QueueTotals(List<SurveyResult.LeaderFacts> leaders)
     /// <summary>The number of consumers. Only partition 0 is counted, because every leader of a queue knows each consumer.</summary>
     public int Consumers => leaders.Where(leader => leader.Partition == 0).Sum(leader => leader.Consumers);
 
-    public JsonObject Stats
-    {
-        get
-        {
-            var stats = new JsonObject();
-            foreach (var kind in Enum.GetValues<QueueEvent>())
-            {
-                var name = JsonNamingPolicy.SnakeCaseLower.ConvertName($"{kind}");
-                stats[name] = leaders.Sum(leader => leader.Totals.ElementAtOrDefault((int)kind));
-                stats[$"{name}_details"] = new JsonObject
-                {
-                    ["rate"] = Math.Round(leaders.Sum(leader => leader.Rates.ElementAtOrDefault((int)kind)), 1),
-                };
-            }
-
-            return stats;
-        }
-    }
+    public JsonObject Stats => MessageStats.Of(leaders);
 
     public JsonObject AddCounts(JsonObject row)
     {

@@ -146,6 +146,9 @@ public sealed class DeliveryWindow
     /// <summary>The number of records above the start offset that are done.</summary>
     public long DoneCount => _backlog.CountDone(StartOffset, _open.Count);
 
+    /// <summary>The open records, admitted or early.</summary>
+    public IEnumerable<OpenRecord> Opened => _open.Concat(_early.Values);
+
     public int OpenCount => _open.Count + _early.Count;
 
     /// <summary>The sum of <see cref="OpenRecord.ResidentBytes"/> over the admitted records.</summary>

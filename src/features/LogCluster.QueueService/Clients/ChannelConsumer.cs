@@ -97,6 +97,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             Selector = Selector,
             User = Selector.Length > 0 ? user : "",
             Browses = Browses,
+            NoAck = NoAck,
             Bookmark = feed.Bookmark,
         };
 }

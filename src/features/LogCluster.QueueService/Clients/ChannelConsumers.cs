@@ -92,6 +92,9 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>The prefetch count for new consumers.</summary>
     public int Prefetch => _prefetch;
 
+    /// <summary>Whether the pending basic.get has the no-ack flag.</summary>
+    public bool GetsWithoutAck => _getNoAck == true;
+
     /// <summary>The number of further deliveries that a link accepts; null for a channel, which has a prefetch limit instead.</summary>
     public uint? Credit
     {

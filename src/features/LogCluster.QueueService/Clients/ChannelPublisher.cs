@@ -325,9 +325,9 @@ internal sealed class ChannelPublisher
 
     private void Enlist(Routed routed, ClientTransaction transaction)
     {
+        Count(routed);
         if (routed is { Queues: [], Replies: null })
         {
-            Node.Metrics?.Unroutable.Add(1);
             if (routed.IsMandatory)
                 _channel.Return(routed.Message);
             if (routed.IsMandatory || routed.IsDenied)
@@ -339,6 +339,7 @@ internal sealed class ChannelPublisher
 
     private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)
     {
+        Count(routed);
         var publication = new Publication(routed.Message, memory, _onDone);
         if (_underWay.Count == 0)
             _progressMs = Node.MonotonicMs;
@@ -347,14 +348,17 @@ internal sealed class ChannelPublisher
             _session.QueueFrontend.Writers.Write(queue, publication);
         if (routed.Replies is { } addresses)
             (_replies ??= new(_session)).Send(addresses, publication);
-        if (routed is { Queues.Count: 0, Replies: null })
-        {
-            Node.Metrics?.Unroutable.Add(1);
-            if (routed.IsMandatory)
-                _channel.Return(routed.Message);
-        }
-
+        if (routed is { Queues: [], Replies: null, IsMandatory: true })
+            _channel.Return(routed.Message);
         publication.EndPart(isTaken: routed is not { IsDenied: true, Queues: [] });
+    }
+
+    private void Count(Routed routed)
+    {
+        var targetCount = (routed.DelayedTargets ?? routed.Queues).Count + (routed.Replies?.Count ?? 0);
+        _session.QueueFrontend.ExchangeMeters.OnPublished(_session.VirtualHost, routed.Exchange, targetCount, routed.IsMandatory);
+        if (targetCount == 0)
+            Node.Metrics?.Unroutable.Add(1);
     }
 
     /// <summary>Schedules a flush when a publish completes. All messages of a batch share one turn of the strand.</summary>

@@ -28,7 +28,10 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
                 frontend.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, request.Reason));
             return new();
         });
-        Handle<DescribeMemory>(_ => new() { Node = self, ResidentBytes = Environment.WorkingSet });
+        links.Handle<DescribeResources, SurveyResult>(_ =>
+            frontend.Node.Runtime.Network.OffloadAsync(() => NodeResources.Describe(frontend))
+        );
+        Handle<DescribeExchanges>(_ => new() { Exchanges = frontend.ExchangeMeters.Describe() });
         Handle<CountLimitUsage>(limit =>
             new()
             {
@@ -57,10 +60,13 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
             : [.. results.SelectMany(result => result!.Connections).Where(connection => host is null || connection.VirtualHost == host)];
     }
 
-    public async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
-        (await AskAsync(new DescribeMemory()))
-            .Where(result => result?.ResidentBytes > 0)
-            .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
+    public async Task<Dictionary<NodeId, SurveyResult>> ResourcesAsync() =>
+        (await AskAsync(new DescribeResources())).OfType<SurveyResult>().ToDictionary(result => new NodeId(result.Node));
+
+    public async Task<ILookup<(string VirtualHost, Uuid Id), SurveyResult.ExchangeFacts>> ExchangesAsync() =>
+        (await AskAsync(new DescribeExchanges()))
+            .SelectMany(result => result?.Exchanges ?? [])
+            .ToLookup(exchange => (exchange.VirtualHost, exchange.Id));
 
     /// <summary>Returns the other nodes' total usage of a connection or channel limit.</summary>
     public async Task<int> UsageElsewhereAsync(CatalogKey limit)

@@ -363,6 +363,7 @@ internal sealed class LeaderSession : ILinkReceiver
         }
 
         update.IsUrgent = _isLeaving;
+        update.NoAck = update.WantsOne && _channel.GetsWithoutAck;
         update.Drains = update.WantsOne && _channel.Credit is not null;
         _session.QueueFrontend.Links.Send(new(_leader), update);
     }

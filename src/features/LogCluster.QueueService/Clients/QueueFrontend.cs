@@ -29,6 +29,8 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     public QueueRemover Remover { get; } = new(Topology, Links, Node);
 
+    public ExchangeMeters ExchangeMeters { get; } = new(Topology, Node);
+
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 
     /// <summary>Registers the handlers that route inter-node messages to the receivers in <see cref="Addresses"/>.</summary>
@@ -76,6 +78,9 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 internal interface IOpenConnection
 {
     SessionAdmission Admission { get; }
+
+    /// <summary>Whether backpressure has blocked the connection's publishers for some seconds.</summary>
+    bool IsBlocked { get; }
 
     void PostClose(AmqpException reason);
 

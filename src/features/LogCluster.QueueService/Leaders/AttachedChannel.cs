@@ -19,6 +19,9 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
     /// <summary>Whether the channel gets no messages, because it is processing a suspect.</summary>
     public bool IsPaused { get; set; }
 
+    /// <summary>Whether the channel's last basic.get had the no-ack flag.</summary>
+    public bool GetsWithoutAck { get; set; }
+
     /// <summary>The serial number up to which all of the channel's updates have been applied.</summary>
     public long Serial { get; set; }
 

@@ -102,7 +102,8 @@ internal sealed class LeaderTable(
     }
 
     /// <summary>Samples rates and detects wall clock jumps for all leaders, so that idle leaders can sleep.</summary>
-    public async Task WatchAsync()
+    /// <param name="sampleOthers">Samples the node's other rates.</param>
+    public async Task WatchAsync(Action sampleOthers)
     {
         var wallClock = new WallClockWatch(node.Time);
         for (var round = 0L; !node.IsStopped; round++)
@@ -112,8 +113,10 @@ internal sealed class LeaderTable(
                 node.Budgets.Bodies.Trim();
             if (wallClock.TakeStep())
                 All.ForEach(leader => leader.Wake());
-            if (round % (QueueMeter.SampleIntervalMs / WatchIntervalMs) == 0)
-                All.ForEach(leader => leader.Meter.Sample(node.MonotonicMs));
+            if (round % (QueueMeter.SampleIntervalMs / WatchIntervalMs) != 0)
+                continue;
+            All.ForEach(leader => leader.Meter.Sample(node.MonotonicMs));
+            sampleOthers();
         }
     }
 

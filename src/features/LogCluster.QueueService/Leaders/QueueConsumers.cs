@@ -67,7 +67,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     public ChannelReports Reports { get; } = new(store);
 
-    public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
+    public QueueMeter Meter { get; } = new(store, node);
 
     /// <summary>The channels with settlements that no state write includes yet.</summary>
     public HashSet<AttachedChannel> Unstored { get; } = [];
@@ -202,6 +202,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         // The count must be in the report that has the message.
         channel.Open = default;
         var report = Reports.To(channel);
+        channel.GetsWithoutAck = request.NoAck;
         ReadAndReport();
         if (hasChosen && report.Deliveries.Count == 0 && node.MonotonicMs >= _rereadAtMs)
             return GetOutcome.MustReadOn;
@@ -213,10 +214,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     public SurveyResult.LeaderFacts Describe(int partition)
     {
-        var facts = Meter.Describe(node.MonotonicMs);
+        var facts = Meter.Describe();
         facts.Queue = queue.Id;
         facts.Partition = partition;
-        (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.UnackedCount));
         (facts.Consumers, facts.IsFull) = (ConsumerCount, store.IsFull);
         WithCursors(cursors => facts.HasOnlyUnmatched = cursors.HasOnlyUnmatched);
         if (_turns.SingleActive is { } active)
@@ -569,7 +569,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             var (record, channel, consumer, _) = _unread[i];
             var message = i < messages.Count && messages[i] is { } found ? _unread[i].Complete(found, node.Budgets.Bodies) : null;
             if (message is not null)
-                Report(channel, message);
+                Report(_unread[i], message);
             else if (_unread[i].Bookmark is null)
                 Settle(channel, [(record.Offset, i < messages.Count ? Settlement.Missing : Settlement.Unseen)]);
             else if (i >= messages.Count)
@@ -583,11 +583,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private void Rewind(QueueConsumer browser, long offset) => WithCursors(_ => browser.Search!.Cursor.Rewind(offset));
 
-    private void Report(AttachedChannel channel, QueueReport.DeliveredMessage message)
+    private void Report(in PendingDelivery delivery, QueueReport.DeliveredMessage message)
     {
-        Meter.Add(QueueEvent.DeliverGet, 1);
-        Meter.Add(QueueEvent.Redeliver, message.IsRedelivered ? 1 : 0);
-        Reports.Add(channel, message);
+        Meter.OnDelivered(delivery);
+        Reports.Add(delivery.Channel, message);
     }
 }
 

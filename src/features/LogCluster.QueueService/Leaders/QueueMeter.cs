@@ -1,70 +1,77 @@
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
 
 namespace LogCluster.QueueService.Leaders;
 
-/// <summary>
-/// Counts a queue leader's events for statistics. Only the leader updates the counts. Any thread may sample or read them, without waking an
-/// idle leader.
-/// </summary>
-internal sealed class QueueMeter
+/// <summary>Collects a queue leader's statistics. Only the leader uses it, except that any thread may call <see cref="Sample"/>.</summary>
+internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
 {
     /// <summary>The sampling interval. A rate covers one to two intervals.</summary>
     public const int SampleIntervalMs = 5_000;
 
-    private readonly long[] _totals = new long[Enum.GetValues<QueueEvent>().Length];
-    private readonly Lock _lock = new();
-    private readonly IQueueStore _store;
-    private readonly long _firstOffset;
-    private (long AtMs, long[] Totals) _older;
-    private (long AtMs, long[] Totals) _newer;
+    private readonly EventMeter<QueueEvent> _events = new(node.MonotonicMs);
+    private readonly long _firstOffset = store.EndOffset;
 
-    public QueueMeter(IQueueStore store, long monotonicMs)
+    public long AckCount => _events[QueueEvent.Ack];
+
+    public void Add(QueueEvent kind, int count = 1)
     {
-        _store = store;
-        _firstOffset = store.EndOffset;
-        _older = (monotonicMs, new long[_totals.Length]);
-        _newer = (monotonicMs, new long[_totals.Length]);
+        _events.Add(kind, count);
+        node.QueueEvents.Add(kind, count);
     }
 
-    public long AckCount => _totals[(int)QueueEvent.Ack];
-
-    public void Add(QueueEvent kind, int count) => _totals[(int)kind] += count;
+    public void OnDelivered(in PendingDelivery delivery)
+    {
+        Add(QueueEvent.DeliverGet);
+        if (delivery.IsRedelivered)
+            Add(QueueEvent.Redeliver);
+        if (delivery.Consumer is { } consumer)
+            _events.Add(consumer.State.NoAck ? QueueEvent.DeliverNoAck : QueueEvent.Deliver);
+        else
+            _events.Add(delivery.Channel.GetsWithoutAck ? QueueEvent.GetNoAck : QueueEvent.Get);
+    }
 
     public void Sample(long monotonicMs)
     {
-        lock (_lock)
-        {
-            Totals().CopyTo(_older.Totals, 0);
-            (_older, _newer) = (_newer, (monotonicMs, _older.Totals));
-        }
+        CountPublishes();
+        _events.Sample(monotonicMs);
     }
 
-    public SurveyResult.LeaderFacts Describe(long monotonicMs)
+    /// <summary>Returns the event counts and rates, and the number and size of the queue's messages.</summary>
+    public SurveyResult.LeaderFacts Describe()
     {
-        lock (_lock)
+        CountPublishes();
+        var (totals, rates) = _events.Read(node.MonotonicMs);
+        return store.Drive(window => new SurveyResult.LeaderFacts
         {
-            var seconds = Math.Max(1, (monotonicMs - _older.AtMs) / 1_000.0);
-            List<long> totals = [.. Totals()];
-            return new() { Totals = totals, Rates = [.. totals.Zip(_older.Totals, (now, before) => (now - before) / seconds)] };
-        }
+            Totals = totals,
+            Rates = rates,
+            Ready = window.ReadyCount,
+            ReadyBytes = EstimateReadyBytes(window),
+            Unacknowledged = window.Consumers.UnackedCount,
+            UnacknowledgedBytes = window.Opened.Sum(record => record.Holder is ConsumerHolder ? record.Facts.BodyBytes : 0L),
+        });
     }
 
     /// <summary>
-    /// Returns the event totals. Publishes are derived from the end offset, so they include records from Kafka producers.
+    /// Returns the body size of the ready messages. Only a queue with a length limit reads its whole backlog. In other queues, an unread
+    /// message counts with the mean stored size, or with the size of the first message if the backlog is only in the object store.
     /// </summary>
-    private long[] Totals()
+    private long EstimateReadyBytes(DeliveryWindow window)
     {
-        _totals[(int)QueueEvent.Publish] = _store.EndOffset - _firstOffset;
-        return _totals;
+        if (window is { Settings.Length: { } limit, Room: { } room })
+            return limit.BytesMax - room.Bytes;
+        var (unreadCount, knownBytes) = (window.ReadyCount, 0L);
+        foreach (var record in window.Opened.Where(record => record.State == RecordState.Available))
+            (unreadCount, knownBytes) = (unreadCount - 1, knownBytes + record.Facts.BodyBytes);
+        if (unreadCount <= 0)
+            return knownBytes;
+        var meanBytes = store.MeanBytesFrom(window.NextOffset) is > 0 and var stored ? stored : window.Head?.Facts.BodyBytes ?? 0;
+        return knownBytes + (long)(unreadCount * meanBytes);
     }
-}
 
-/// <summary>The counted queue events, named as in RabbitMQ's statistics. The numeric values are part of the wire format.</summary>
-internal enum QueueEvent
-{
-    Publish,
-    DeliverGet,
-    Redeliver,
-    Ack,
+    /// <summary>Derives the publishes from the end offset, so that they include records from Kafka producers.</summary>
+    private void CountPublishes() => _events[QueueEvent.Publish] = store.EndOffset - _firstOffset;
 }

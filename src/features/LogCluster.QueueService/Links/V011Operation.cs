@@ -103,8 +103,13 @@ internal sealed record ListConnections : SurveyOperation;
 /// <summary>Closes client connections.</summary>
 internal sealed record CloseConnections(List<Uuid> Connections, string Reason) : SurveyOperation;
 
-/// <summary>Requests the resident memory of the process.</summary>
-internal sealed record DescribeMemory : SurveyOperation;
+/// <summary>Requests the node's resource usage, limits and alarms.</summary>
+internal sealed record DescribeResources : SurveyOperation;
+
+/// <summary>
+/// Requests exchange statistics. It uses the shared layout so that release 0.11.0 responds without any; a new message kind would time out.
+/// </summary>
+internal sealed record DescribeExchanges : SurveyOperation;
 
 /// <summary>Requests the usage of a user limit or a virtual host limit.</summary>
 internal sealed record CountLimitUsage(string User, string VirtualHost, string Name) : SurveyOperation;

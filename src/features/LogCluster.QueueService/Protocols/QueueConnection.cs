@@ -76,6 +76,8 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     SessionAdmission IOpenConnection.Admission => Session.Admission;
 
+    bool IOpenConnection.IsBlocked => Volatile.Read(ref _isBlocked);
+
     internal ClientSession Session { get; }
 
     private long ContentDueMs => Reader.Deadline.DueMs;

@@ -83,6 +83,9 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public AmqpFailpoints Failpoints { get; init; } = AmqpFailpoints.None;
 
+    /// <summary>The deliveries, redeliveries and acknowledgements of all queues that this node has led.</summary>
+    internal EventMeter<QueueEvent> QueueEvents { get; } = new(runtime.StartedMs);
+
     /// <summary>Throttles routing work per publishing user or dead-letter owner.</summary>
     internal RoutingThrottle RoutingThrottle { get; } = new(runtime.Time);
 

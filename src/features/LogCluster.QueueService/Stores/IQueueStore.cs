@@ -43,6 +43,9 @@ internal interface IQueueStore
     /// <summary>The offset that the next appended message will receive. Thread-safe.</summary>
     long EndOffset { get; }
 
+    /// <summary>Estimates the mean stored size of the messages from this backlog offset on, without reading them; 0 if unknown.</summary>
+    double MeanBytesFrom(long offset);
+
     /// <summary>Opens the store. Returns false if it closed before it was ready.</summary>
     /// <param name="wake">Called, on any thread, when there may be more messages than the last fill has found, or the store closes.</param>
     Task<bool> OpenAsync(Action wake);

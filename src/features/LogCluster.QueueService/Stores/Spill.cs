@@ -35,6 +35,8 @@ internal sealed class Spill(AmqpContext node, Principal? user)
 
     public bool IsEmpty => _parts.Count == 0;
 
+    public double MeanBytes => _entryCount == 0 ? 0 : ((double)_space.Bytes / _entryCount) - HeaderBytes;
+
     public long MemoryBytes => _entryCount * EntryMemoryBytes;
 
     /// <summary>Appends a message. Returns false if the queue's disk share is exhausted or the write fails.</summary>

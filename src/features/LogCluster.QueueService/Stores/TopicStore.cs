@@ -70,6 +70,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         return true;
     }
 
+    public double MeanBytesFrom(long offset) => Log.View.MeanBytesFrom(offset);
+
     public T Drive<T>(Func<DeliveryWindow, T> commands) => share.Drive(commands);
 
     public bool Fill(DeliveryWindow window, FillRequest request)

@@ -19,7 +19,7 @@ public sealed class LogDirectory : IDisposable
     public const int LockedCode = 11;
 
     /// <summary>The free space below which a directory counts as full, because the next appends would fail.</summary>
-    private const long FreeBytesMin = 4 << 20;
+    public const long FreeBytesMin = 4 << 20;
 
     /// <summary>The free space that is sufficient for a disk of any size. It lasts several seconds at any write throughput.</summary>
     private const long AmpleBytes = 4L << 30;

@@ -101,6 +101,20 @@ public sealed class LogView
     /// <summary>Returns the total size of the sealed segments, starting with the segment that contains this offset.</summary>
     public long SealedBytesFrom(long offset) => Segments[Math.Max(0, IndexOf(offset))..^1].Sum(segment => (long)segment.SizeBytes);
 
+    /// <summary>Estimates the mean stored size of the local records from this offset on, from the offset index; 0 without any.</summary>
+    public double MeanBytesFrom(long offset)
+    {
+        var segment = Segments[Math.Max(0, IndexOf(offset))];
+        var first = (Offset: segment.BaseOffset, Position: 0);
+        if (offset > first.Offset && segment.TryLease())
+        {
+            first = segment.Offsets.UnconfirmedEntryFor(offset) is { Position: > 0 } entry ? entry : first;
+            segment.Release();
+        }
+
+        return Math.Max(0.0, SealedBytesFrom(offset) + ActiveSizeBytes - first.Position) / Math.Max(1, LogEndOffset - first.Offset);
+    }
+
     /// <summary>Returns a segment's end offset: the next segment's base offset, or the log end offset.</summary>
     public long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
 

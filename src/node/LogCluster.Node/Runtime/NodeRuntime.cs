@@ -27,6 +27,11 @@ public sealed record NodeRuntime(
 
     public required LimitRefusals Limits { get; init; }
 
+    public required ProcessLimits Process { get; init; }
+
+    /// <summary>The monotonic time at which the node started.</summary>
+    public long StartedMs { get; } = Time.MonotonicMs();
+
     public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
 
     /// <summary>The time for decisions that delete records or offsets.</summary>

@@ -33,7 +33,11 @@ public sealed class ManagementClient(Cluster cluster)
                 $"{row["type"]}",
                 (string?)row["topic"],
                 [.. bindings[($"{row["vhost"]}", $"{row["name"]}")]]
-            ),
+            )
+            {
+                PublishInRate = RateOf(row, "publish_in"),
+                PublishOutRate = RateOf(row, "publish_out"),
+            },
             "declared-exchanges"
         );
         return exchanges.FindAll(one => one.Bindings.Length > 0 || !one.Name.StartsWith("amq.", StringComparison.Ordinal));
@@ -160,10 +164,12 @@ public sealed class ManagementClient(Cluster cluster)
         {
             Figures = new((long?)row["messages_ready"], (long?)row["messages_unacknowledged"], (int?)row["consumers"])
             {
-                PublishRate = RateOf("publish"),
-                DeliverRate = RateOf("deliver_get"),
-                RedeliverRate = RateOf("redeliver"),
-                AckRate = RateOf("ack"),
+                Bytes = (long?)row["message_bytes"],
+                Delivered = (long?)row["message_stats"]?["deliver_get"],
+                PublishRate = RateOf(row, "publish"),
+                DeliverRate = RateOf(row, "deliver_get"),
+                RedeliverRate = RateOf(row, "redeliver"),
+                AckRate = RateOf(row, "ack"),
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
@@ -181,9 +187,9 @@ public sealed class ManagementClient(Cluster cluster)
             new[] { row["arguments"]?[$"x-{key}"], row["effective_policy_definition"]?[key] }
                 .Select(value => long.TryParse($"{value}", CultureInfo.InvariantCulture, out var limit) ? limit : (long?)null)
                 .Min();
-
-        double? RateOf(string name) => (double?)row["message_stats"]?[$"{name}_details"]?["rate"];
     }
+
+    private static double? RateOf(JsonNode row, string name) => (double?)row["message_stats"]?[$"{name}_details"]?["rate"];
 
     private static SubscriptionRow SubscriptionOf(JsonNode row) =>
         new($"{row["topic"]}", $"{row["name"]}", $"{row["client_id"]}", $"{row["selector"]}", (bool)row["durable"]!, (bool)row["shared"]!);
@@ -367,6 +373,12 @@ internal readonly record struct LengthLimit(long? Count, long? Bytes);
 /// <summary>The message counts and throughput of a queue. Null is unknown: a queue that is down has no figures.</summary>
 public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consumers)
 {
+    /// <summary>The estimated size of the ready and unacknowledged messages.</summary>
+    public long? Bytes { get; init; }
+
+    /// <summary>The number of deliveries since the queue's current leader started.</summary>
+    public long? Delivered { get; init; }
+
     public double? PublishRate { get; init; }
 
     public double? DeliverRate { get; init; }
@@ -403,7 +415,14 @@ public sealed record AmqpQueueStorage(string Vhost, string Name, string Topic, s
 /// <summary>
 /// An AMQP exchange and its bindings. <c>Topic</c> stores the pending messages of a delayed exchange, and is otherwise null.
 /// </summary>
-public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, string? Topic, AmqpBindingRow[] Bindings);
+public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, string? Topic, AmqpBindingRow[] Bindings)
+{
+    /// <summary>The messages per second that clients publish to the exchange; null if the broker does not report it.</summary>
+    public double? PublishInRate { get; init; }
+
+    /// <summary>The copies of those messages per second that are routed to queues.</summary>
+    public double? PublishOutRate { get; init; }
+}
 
 public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments)
 {

@@ -58,5 +58,5 @@ internal static class ProcessMetrics
                 new KeyValuePair<string, object?>("generation", generation)
             ));
 
-    private static int CountOpenFiles() => Directory.Exists("/proc/self/fd") ? Directory.GetFiles("/proc/self/fd").Length : 0;
+    public static int CountOpenFiles() => Directory.Exists("/proc/self/fd") ? Directory.GetFiles("/proc/self/fd").Length : 0;
 }
