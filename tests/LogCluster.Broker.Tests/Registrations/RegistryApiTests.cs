@@ -115,6 +115,24 @@ public sealed class RegistryApiTests
             );
         });
 
+    [Theory]
+    [InlineData("")]
+    [InlineData("?normalize=true")]
+    public void A_permanently_deleted_id_is_imported_from_the_file_that_was_registered(string query) =>
+        Run(async node =>
+        {
+            const string File = "{ 'fields': [], 'name': 'R', 'z': 1, 'a': 2, 'type': 'record' }";
+            await node.ExpectAsync("'id':1", $"POST /subjects/a/versions{query}", Body(File));
+            var registered = await node.AskAsync("GET /subjects/a/versions/1");
+            await node.ExpectAsync("[1]", "DELETE /subjects/a");
+            await node.ExpectAsync("[1]", "DELETE /subjects/a?permanent=true");
+            await node.ExpectAsync("IMPORT", "PUT /mode/a", "{'mode':'IMPORT'}");
+            await node.RefusesAsync(42205, "POST /subjects/a/versions", Body(RecordOf("x"), ",'id':1"));
+            await node.RefusesAsync(42205, "POST /subjects/a/versions", Body("broken", ",'id':1"));
+            await node.RegisterAsync(1, "a", File, ",'id':1");
+            Assert.Equal(registered, await node.AskAsync("GET /subjects/a/versions/1"));
+        });
+
     [Fact]
     public void The_mode_decides_who_gives_the_ids() =>
         Run(async node =>

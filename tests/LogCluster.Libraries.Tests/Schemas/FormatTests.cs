@@ -288,6 +288,17 @@ public sealed class FormatTests
         Assert.Contains(part, Parse("PROTOBUF", ((ProtobufSchema)Quoted("PROTOBUF", text)).Serialized).NormalText);
 
     [Theory]
+    [InlineData("cpp", "string_type", "VIEW")]
+    [InlineData("java", "utf8_validation", "VERIFY")]
+    [InlineData("go", "api_level", "API_OPAQUE")]
+    public void The_features_of_a_language_need_no_reference(string language, string feature, string value)
+    {
+        var start = $"edition='2023'; import 'google/protobuf/{language}_features.proto'; option features.(pb.{language}).{feature}=";
+        Options_and_imports_survive_a_descriptor_and_normalization($"{start}{value};", value);
+        Assert.Throws<SchemaException>(() => Quoted("PROTOBUF", $"{start}OTHER;"));
+    }
+
+    [Theory]
     [InlineData("{'type':'fixed','name':'F','size':4}")]
     [InlineData("{'type':'enum','name':'E','symbols':['A']}")]
     public void An_Avro_default_that_Java_accepts_is_accepted(string type) =>

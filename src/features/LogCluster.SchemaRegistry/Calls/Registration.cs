@@ -141,14 +141,14 @@ internal sealed class Registration
                 $"Schema being registered is incompatible with an earlier schema for subject \"{_subject}\", "
                     + $"whose level is {State.LevelOf(_subject)}. {string.Join(' ', conflicts)}"
             );
-        var source = _given with { Text = schema.StoredText, Metadata = _given.Metadata ?? InheritMetadata(live, all) };
-        var unformatted = source with { Text = schema.Text };
-        if (_call.Flag("normalize") || State.Normalizes(_subject))
-            source = unformatted = source with
+        var (source, unformatted) = FormsOf(
+            schema,
+            _given with
             {
-                Text = schema.NormalText,
-                References = [.. _given.References.OrderBy(one => one.Name, StringComparer.Ordinal)],
-            };
+                Metadata = _given.Metadata ?? InheritMetadata(live, all),
+            },
+            _call.Flag("normalize") || State.Normalizes(_subject)
+        );
         if ((Find(all)?.Schema ?? FindShared(source, unformatted)) is { } known)
             return known;
         // An id is given only to a text that every node can read again.
@@ -202,15 +202,40 @@ internal sealed class Registration
             throw NotPermitted($"Version {number} of {_subject} has the id {taken.Schema.Id} already.");
         if (_given.References.FirstOrDefault(one => State.Find(one.Subject, one.Version) is null) is { } missing)
             throw new SchemaException($"It refers to {missing}, which does not exist.");
-        var (digest, overwrite) = (
-            StoredSchema.DigestOf(_given),
-            $"Overwrite new schema with id {id} is not permitted: that id was assigned to another schema."
-        );
+        var overwrite = $"Overwrite new schema with id {id} is not permitted: that id was assigned to another schema.";
         if (State.UsersOf(new(id)).FirstOrDefault() is { } user)
             return user.Schema.Source.IsEquivalentTo(_given) ? user.Schema : Find([user])?.Schema ?? throw NotPermitted(overwrite);
-        return State.Retired.GetValueOrDefault(id, digest) == digest
-            ? Create(id, _given, Guid.TryParse(_call.Body.Find("guid")?.AsText(), out var guid) ? guid : digest)
-            : throw NotPermitted(overwrite);
+        var (source, identity) = (_given, _given);
+        if (State.Retired.TryGetValue(id, out var digest) && StoredSchema.DigestOf(_given) != digest)
+            (source, identity) = FindStoredForm(digest) ?? throw NotPermitted(overwrite);
+        return Create(id, source, Guid.TryParse(_call.Body.Find("guid")?.AsText(), out var guid) ? guid : StoredSchema.DigestOf(identity));
+    }
+
+    /// <summary>Returns the form with this digest in which a registration would have stored the submitted schema, or null.</summary>
+    private (SchemaSource Stored, SchemaSource Unformatted)? FindStoredForm(Guid digest)
+    {
+        try
+        {
+            var forms = new[] { FormsOf(Lenient, _given, normalizes: false), FormsOf(Lenient, _given, normalizes: true) };
+            return Array.FindAll(forms, form => StoredSchema.DigestOf(form.Stored) == digest) is [var found, ..] ? found : null;
+        }
+        catch (SchemaException e) when (e is not WorkLimitException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the source that a registration stores, and the unformatted source whose digest becomes its GUID.</summary>
+    private static (SchemaSource Stored, SchemaSource Unformatted) FormsOf(Schema schema, SchemaSource given, bool normalizes)
+    {
+        if (!normalizes)
+            return (given with { Text = schema.StoredText }, given with { Text = schema.Text });
+        var normal = given with
+        {
+            Text = schema.NormalText,
+            References = [.. given.References.OrderBy(one => one.Name, StringComparer.Ordinal)],
+        };
+        return (normal, normal);
     }
 
     private IEnumerable<StoredSchema> WithGuid(Guid guid) => State.Guids.GetValueOrDefault(guid, []).Select(id => State.Ids[id].Schema);

@@ -63,8 +63,8 @@ internal static class BuiltInProtos
     public static FileDescriptorProto? FindCommon(string path) => Array.Find(Common, file => file.Name == path)?.ToProto();
 
     /// <summary>
-    /// Returns the source of a built-in Confluent .proto file; null for other paths. Clients import these files under different directory
-    /// names.
+    /// Returns the source of a Confluent file or of a language's features in edition 2023; null for other paths. Clients import Confluent's
+    /// files under different directory names.
     /// </summary>
     public static string? FindText(string path) =>
         path switch
@@ -81,9 +81,31 @@ internal static class BuiltInProtos
                 "syntax = 'proto3'; package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
             "confluent/type/variant.proto" =>
                 "syntax = 'proto3'; package confluent.type; message Variant { bytes metadata = 1; bytes value = 2; }",
+            "google/protobuf/cpp_features.proto" => Features(
+                "Cpp",
+                "cpp = 1000",
+                "optional bool legacy_closed_enum = 1; optional StringType string_type = 2;"
+                    + "enum StringType { STRING_TYPE_UNKNOWN = 0; VIEW = 1; CORD = 2; STRING = 3; }"
+            ),
+            "google/protobuf/java_features.proto" => Features(
+                "Java",
+                "java = 1001",
+                "optional bool legacy_closed_enum = 1; optional Utf8Validation utf8_validation = 2;"
+                    + "enum Utf8Validation { UTF8_VALIDATION_UNKNOWN = 0; DEFAULT = 1; VERIFY = 2; }"
+            ),
+            "google/protobuf/go_features.proto" => Features(
+                "Go",
+                "go = 1002",
+                "optional bool legacy_unmarshal_json_enum = 1; optional APILevel api_level = 2;"
+                    + "enum APILevel { API_LEVEL_UNSPECIFIED = 0; API_OPEN = 1; API_HYBRID = 2; API_OPAQUE = 3; }"
+            ),
             _ => null,
         };
 
     private static string Meta(string owner, string name) =>
         $"extend google.protobuf.{owner}Options {{ Meta {name}_meta = {MetaNumber}; }}";
+
+    private static string Features(string language, string extension, string members) =>
+        $"package pb; message {language}Features {{ {members} }}"
+        + $"extend google.protobuf.FeatureSet {{ optional {language}Features {extension}; }}";
 }
