@@ -184,6 +184,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
         {
             Serial = saved.Serial,
             Dead = saved.Dead,
+            WasConsumed = saved.WasConsumed,
             Declared = VersionPrefix.Encode(declared),
         };
     }

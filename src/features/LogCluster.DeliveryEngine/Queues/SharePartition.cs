@@ -93,7 +93,6 @@ public sealed class SharePartition : IOffsetWaiter
 
     /// <summary>When the queue becomes idle, unless it delivers records first.</summary>
     private long _restAtMs;
-    private bool _wasConsumed;
     private volatile Action? _wakeConsumers;
 
     public SharePartition(QueueGroup group, Partition partition, QueueServices services)
@@ -411,7 +410,7 @@ public sealed class SharePartition : IOffsetWaiter
         _ = _feeder.Fill(window, FillRequest.Head with { IsForHolder = !IsResting(window) });
         if (IsResting(window))
             Rest(window);
-        var (last, notes) = (_written.Notes!, DescribeUse(window));
+        var (last, notes) = (_written.Notes!, DescribeUse(window, _written.Notes!));
         var isSame =
             _writeCount > 0
             && !HasChanges(window)
@@ -445,10 +444,10 @@ public sealed class SharePartition : IOffsetWaiter
     }
 
     /// <summary>Builds the stored notes from which the group's status is derived.</summary>
-    private QueueNotes DescribeUse(DeliveryWindow window)
+    private QueueNotes DescribeUse(DeliveryWindow window, QueueNotes last)
     {
         var settings = window.Settings;
-        _wasConsumed |= window.Consumers.Exist;
+        var wasConsumed = window.Consumers.Exist || last.WasConsumed;
         var reason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason : null;
         return new()
         {
@@ -456,7 +455,8 @@ public sealed class SharePartition : IOffsetWaiter
             WaitCode = reason?.Code ?? WaitCode.Other,
             WaitTopic = reason?.Topic ?? "",
             IsConsumed = window.Consumers.Exist || settings.ForwardsAll,
-            WaitsForExpiry = !_wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
+            WasConsumed = wasConsumed,
+            WaitsForExpiry = !wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
         };
     }
 

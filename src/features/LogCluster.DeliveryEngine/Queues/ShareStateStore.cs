@@ -57,13 +57,15 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
             return (ErrorCode.KafkaStorageError, null, ShareState.None);
         _loaded = (state.StateEpoch, state.Notes?.Serial ?? -1);
         FirstSerial = LastSerialOf(state) + 1;
+        // Release 0.11.0 stores only IsConsumed.
+        var wasConsumed = state.Notes is { WasConsumed: true } or { IsConsumed: true } && !queue.Group.Settings.ForwardsAll;
         return (
             error,
             WindowOf(state, startOffset, divergence ?? log.LogEndOffset),
             state with
             {
                 Ranges = [],
-                Notes = new() { Serial = FirstSerial - 1 },
+                Notes = new() { Serial = FirstSerial - 1, WasConsumed = wasConsumed },
             }
         );
     }
