@@ -27,6 +27,9 @@ internal static class RpcHandlers
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }
         );
         table.Add(RpcCalls.DescribeMetadataExtensions, _ => OwnMetadata.Describe(services.Metadata.Current, replicas.Live.Current));
+        table.Add(RpcCalls.DescribeVisibility, (_, context) =>
+            Task.FromResult<RpcResult<CallerVisibility>>(context.Access.DescribeVisibility())
+        );
         return table;
     }
 }

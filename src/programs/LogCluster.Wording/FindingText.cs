@@ -3,6 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
 using LogCluster.Protocol;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Wording;
 
@@ -16,6 +17,10 @@ public static class FindingText
             Finding.NoService => "Clients cannot read or write",
             Finding.NoBroker f => Advice.Explain(f.Cause).TrimEnd('.'),
             Finding.CheckFailed f => $"could not be checked: {Advice.Explain(f.Cause).TrimEnd('.')}",
+            Finding.PartlyVisible { Hidden: ResourceType.Cluster } => "could not be checked: you may not describe the cluster",
+            Finding.PartlyVisible { Hidden: ResourceType.Topic } => "only the topics that you may describe were checked",
+            Finding.PartlyVisible { Hidden: ResourceType.Group } => "only the groups and queues that you may describe were checked",
+            Finding.PartlyVisible => "only the transactions that you may describe were checked",
             Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {Plural.Of(f.Total, "broker")} at the advertised address",
             Finding.ClientsServed => "Clients can read and write",
             Finding.PartitionsUnusable f =>

@@ -139,6 +139,7 @@ public sealed class InternalRpcTests
             // The management API hides a queue that the user may not see.
             { Response: HttpReply reply } => reply.Status is 401 or 403
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
+            { Response: CallerVisibility visible } => visible is { Cluster: false, Topics: false, Groups: false },
             { Response: PeekQueueResponse peek } => peek is { UsesFetch: true, Batches.IsEmpty: true },
             { Response: LinkFrameResponse frame } => !frame.IsAccepted,
             _ => false,

@@ -81,7 +81,7 @@ public sealed class QueueCommandTests
         (await logctl.RunAsync("amqp permissions set clerk --read jobs")).Failed(1, "the virtual host or the user does not exist");
         await logctl.LinesAsync("amqp users create clerk --new-password-file -", "secret");
         var health = (await logctl.RunAsync("health --user clerk")).EndedWith(1).Output;
-        Assert.Contains("no access", health, StringComparison.Ordinal);
+        Assert.Matches("groups +unknown", health);
         Assert.DoesNotContain("PROBLEM", health, StringComparison.Ordinal);
     }
 

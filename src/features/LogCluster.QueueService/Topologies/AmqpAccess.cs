@@ -29,6 +29,9 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     /// </summary>
     public bool HasEveryPermission { get; init; }
 
+    /// <summary>Whether a tag lets the caller see all virtual hosts, queues, connections and nodes.</summary>
+    public bool Monitors => HasTag("monitoring") || HasTag(Administrator);
+
     private bool IsOwner { get; init; }
 
     private AmqpCatalog Catalog => authorizer.CatalogFor(caller);

@@ -7,8 +7,9 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Lets a user with read permission on a queue describe its topic and group, which is how the console and logctl show its status. It
-/// grants no READ, because the topic also contains acknowledged and purged messages (decision 0042). Thread-safe.
+/// Lets a user with read permission on a queue, or with the monitoring tag, describe the queue's topic and group. That is how the console
+/// and logctl show its status. It grants no READ, because the topic also contains acknowledged and purged messages (decision 0042).
+/// Thread-safe.
 /// </summary>
 internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
 {
@@ -19,6 +20,8 @@ internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
         if (!describes || node.Authorizer.CatalogFor(caller).IsEmpty || FindQueue(resource.Name) is not { } queue)
             return false;
         var access = new AmqpAccess(node.Authorizer, caller, "AMQP");
+        if (access.Monitors && (access with { HasEveryPermission = true }).Allows(AclOperation.Describe, queue.Protection))
+            return true;
         return access.CatalogPermits(AclOperation.Read, queue.Permission)
             && access.HasPermissionIn(queue.VirtualHost)
             && access.Allows(AclOperation.Read, queue.Protection)

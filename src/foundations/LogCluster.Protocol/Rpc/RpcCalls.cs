@@ -41,6 +41,8 @@ public static class RpcCalls
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, ClockReport> DescribeClock { get; } =
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
+    public static RpcCall<EmptyMessage, CallerVisibility> DescribeVisibility { get; } =
+        new(RpcId.DescribeVisibility, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
 
     public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
         new(RpcId.DescribeExchange, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);

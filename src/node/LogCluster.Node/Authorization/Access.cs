@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Rules;
 
 namespace LogCluster.Node.Authorization;
@@ -81,6 +82,16 @@ public readonly struct Access
 
     /// <inheritdoc cref="AccessPolicy.AllowsAll"/>
     public bool AllowsAll(AclOperation operation, ResourceType type) => IsUnlimited || Policy.AllowsAll(Acls, _caller, operation, type);
+
+    /// <summary>Returns the kinds of resource that the caller may describe without exception.</summary>
+    public CallerVisibility DescribeVisibility() =>
+        new()
+        {
+            Cluster = Allows(AclOperation.Describe, Resource.Cluster),
+            Topics = AllowsAll(AclOperation.Describe, ResourceType.Topic),
+            Groups = AllowsAll(AclOperation.Describe, ResourceType.Group),
+            Transactions = AllowsAll(AclOperation.Describe, ResourceType.TransactionalId),
+        };
 
     /// <summary>Checks an operation, and audits a denial; null if it is allowed.</summary>
     public Fault? Check(AclOperation operation, Resource resource)
@@ -184,7 +195,7 @@ public readonly struct Access
             decision is { IsAllowed: false, Rule: null }
             && !UsesOnlyAcls
             && _authorizer.QueueStorage.Current?.Permits(_caller, operation, resource) == true
-            ? new(true, "the user has read permission on the queue")
+            ? new(true, "the user may read or monitor the queue")
             : decision;
     }
 

@@ -4,6 +4,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Nodes;
 using LogCluster.Protocol;
+using LogCluster.Core.Security;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
@@ -50,6 +51,9 @@ public abstract record Finding
     public sealed record NoBroker(AdminException Cause) : Finding;
 
     public sealed record CheckFailed(Exception Cause) : Finding;
+
+    /// <summary>The check found no problem, but the caller may not describe all resources of this type.</summary>
+    public sealed record PartlyVisible(ResourceType Hidden) : Finding;
 
     public sealed record BrokersUnreachable(int Count, int Total) : Finding;
 

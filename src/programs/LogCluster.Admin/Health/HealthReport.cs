@@ -1,5 +1,8 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
 
@@ -8,9 +11,12 @@ public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Fi
 {
     public bool IsHealthy => Problems.Count == 0;
 
-    /// <summary>True if the check could not run only because the caller lacks a permission.</summary>
+    /// <summary>True if the check could not run, or is incomplete, only because the caller lacks a permission.</summary>
     public bool IsDenied =>
-        !IsHealthy && Problems.All(problem => problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial());
+        !IsHealthy
+        && Problems.All(problem =>
+            problem is Finding.PartlyVisible || (problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial())
+        );
 
     /// <summary>The findings that deserve a look, but leave the cluster healthy.</summary>
     public IReadOnlyList<Finding> Warnings { get; init; } = [];
@@ -26,9 +32,11 @@ public static class HealthReport
     public static async Task<IReadOnlyList<HealthCheck>> RunAsync(AdminClient admin, double diskPercentMax, CancellationToken cancellation)
     {
         bool hasTls;
+        CallerVisibility? visible;
         try
         {
             hasTls = (await admin.Cluster.AnyAsync()).Certificate is not null;
+            visible = (await admin.Cluster.CallAnyAsync(RpcCalls.DescribeVisibility, new())).Response;
         }
         catch (NoBrokerException e) when (e.IsLoginRefused)
         {
@@ -45,21 +53,21 @@ public static class HealthReport
 
         return
         [
-            await CheckAsync("clients", () => PartitionChecks.ClientsAsync(admin)),
-            await CheckAsync("controllers", () => NodeChecks.ControllersAsync(admin)),
-            await CheckAsync("brokers", () => NodeChecks.BrokersAsync(admin)),
-            await CheckAsync("leaders", () => PartitionChecks.LeadersAsync(admin)),
-            await CheckAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
-            await CheckAsync("internal", () => InternalTopicChecks.RunAsync(admin)),
-            await CheckAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
-            await CheckAsync("transactions", () => TransactionChecks.RunAsync(admin)),
-            await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
+            await CheckVisibleAsync("clients", () => PartitionChecks.ClientsAsync(admin)),
+            await CheckVisibleAsync("controllers", () => NodeChecks.ControllersAsync(admin)),
+            await CheckVisibleAsync("brokers", () => NodeChecks.BrokersAsync(admin)),
+            await CheckVisibleAsync("leaders", () => PartitionChecks.LeadersAsync(admin)),
+            await CheckVisibleAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
+            await CheckVisibleAsync("internal", () => InternalTopicChecks.RunAsync(admin)),
+            await CheckVisibleAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
+            await CheckVisibleAsync("transactions", () => TransactionChecks.RunAsync(admin)),
+            await CheckVisibleAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
             .. new[]
             {
-                await CheckAsync("clocks", () => NodeChecks.ClocksAsync(admin.Cluster)),
-                await CheckAsync("moves", () => PartitionChecks.MovesAsync(admin)),
-                await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
-                await CheckAsync("routing", async () =>
+                await CheckVisibleAsync("clocks", () => NodeChecks.ClocksAsync(admin.Cluster)),
+                await CheckVisibleAsync("moves", () => PartitionChecks.MovesAsync(admin)),
+                await CheckVisibleAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
+                await CheckVisibleAsync("routing", async () =>
                     (
                         null,
                         [
@@ -69,13 +77,37 @@ public static class HealthReport
                         ]
                     )
                 ),
-                await CheckAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
-                await CheckAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
-                await CheckAsync("standby", async () => StandbyChecks.Of(await admin.Standby.TryDescribeAsync())),
+                await CheckVisibleAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
+                await CheckVisibleAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
+                await CheckVisibleAsync("standby", async () => StandbyChecks.Of(await admin.Standby.TryDescribeAsync())),
             }.Where(check => check.Summary is not null || !check.IsHealthy),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];
+
+        async Task<HealthCheck> CheckVisibleAsync(string area, Func<Task<(Finding? Summary, List<Finding> Problems)>> run)
+        {
+            var check = await CheckAsync(area, run);
+            return check.IsHealthy && HiddenFrom(area, visible) is { } hidden
+                ? check with
+                {
+                    Problems = [new Finding.PartlyVisible(hidden)],
+                }
+                : check;
+        }
     }
+
+    /// <summary>Returns the resources that a check examines but the caller may not fully describe, or null.</summary>
+    /// <param name="visible">Null if the broker does not report it.</param>
+    private static ResourceType? HiddenFrom(string area, CallerVisibility? visible) =>
+        (area, visible) switch
+        {
+            ("controllers" or "disks" or "clocks" or "backup" or "standby", { Cluster: false }) => ResourceType.Cluster,
+            ("groups", { Groups: false }) => ResourceType.Group,
+            ("transactions", { Transactions: false }) => ResourceType.TransactionalId,
+            ("clients" or "leaders" or "replicas" or "internal" or "transactions" or "groups" or "exchanges", { Topics: false }) =>
+                ResourceType.Topic,
+            _ => null,
+        };
 
     /// <summary>Checks whether a node can be stopped safely now.</summary>
     public static async Task<IReadOnlyList<HealthCheck>> BeforeStopAsync(AdminClient admin, int node) =>

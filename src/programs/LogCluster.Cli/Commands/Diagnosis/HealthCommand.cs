@@ -68,7 +68,7 @@ internal static class HealthCommand
 
     private static Shown StateOf(HealthCheck check) =>
         check.IsHealthy ? new("ok", Tone: Tone.Good)
-        : check.IsDenied ? new("no access")
+        : check.IsDenied ? new("unknown")
         : new("PROBLEM", Tone: Tone.Bad);
 
     private static async Task<IReadOnlyList<HealthCheck>> RunAsync(CommandContext context, int? stopping, double diskPercentMax)

@@ -209,13 +209,15 @@ function Checks({ checks }: { checks: Schemas["CheckRow"][] }) {
     <Card title="Checks">
       <Table
         label="Checks"
-        rows={checks.filter((check) => !check.isDenied)}
+        rows={checks}
         columns={[
           ["Area", (check) => <span className="area">{check.area}</span>],
           [
             "State",
             (check) =>
-              !check.isHealthy ? (
+              check.isDenied ? (
+                <Badge tone="plain">Unknown</Badge>
+              ) : !check.isHealthy ? (
                 <Badge tone="bad">Problem</Badge>
               ) : check.warnings.length > 0 ? (
                 <Badge tone="warn">Warning</Badge>
