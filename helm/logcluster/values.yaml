@@ -137,6 +137,8 @@ metrics:
   dashboard: false
   # Labels of these three objects, by which the operator selects them.
   labels: {}
+  # Serves RabbitMQ metrics on port 15692 of each broker, without authentication. The ServiceMonitor includes them.
+  rabbitmq: false
   # The certificates of cert-manager whose expiry raises an alert, as a regular expression for their names; empty for RELEASE and RELEASE-*. See "Alerts" below.
   certificates: ""
 

@@ -9,6 +9,8 @@ namespace LogCluster.Server.Tests;
 public sealed class ContainerImagesTests
 {
     private const string Roles = "KAFKA_PROCESS_ROLES=broker,controller";
+    private const string ZooKeeper = "KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181";
+    private const string OneReplica = "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1";
     private const string BitnamiRoles = "KAFKA_CFG_PROCESS_ROLES=broker,controller";
 
     /// <param name="variables">With spaces between them.</param>
@@ -42,6 +44,7 @@ public sealed class ContainerImagesTests
     [InlineData("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:19092 KAFKA_LISTENERS=", "", "listeners", "PLAINTEXT://:19092")]
     [InlineData("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:19092 KAFKA_LISTENERS=PLAINTEXT://:1", "", "listeners", "PLAINTEXT://:1")]
     [InlineData(Roles, "/var/lib/kafka", "log.dirs", "/var/lib/kafka/data")]
+    [InlineData($"{ZooKeeper} {OneReplica} KAFKA_BROKER_ID=1", "/var/lib/kafka", "log.dirs", "/var/lib/kafka/data")]
     [InlineData(Roles, "/tmp/kafka-logs", "log.dirs", "/tmp/kafka-logs")]
     [InlineData(Roles, "", "log.dirs", null)]
     [InlineData($"{Roles} KAFKA_LOG_DIR=/mine", "/var/lib/kafka", "log.dirs", null)]
@@ -76,6 +79,10 @@ public sealed class ContainerImagesTests
     [InlineData("KAFKA_NODE_ID_COMMAND=hostname", "", "KAFKA_NODE_ID_COMMAND")]
     [InlineData("KAFKA_INITIAL_CONTROLLERS=1@a:9093:id", "", "AUTO_JOIN_ENABLE")]
     [InlineData("KAFKA_BROKER_ID=2 KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181", "", "zookeeper.connect is not supported")]
+    [InlineData($"{ZooKeeper} {OneReplica} KAFKA_BROKER_ID=0", "", "zookeeper.connect is not supported")]
+    [InlineData($"{ZooKeeper} {OneReplica}", "", "zookeeper.connect is not supported")]
+    [InlineData($"{ZooKeeper} KAFKA_BROKER_ID=1", "", "zookeeper.connect is not supported")]
+    [InlineData("KAFKA_CFG_ZOOKEEPER_CONNECT=zookeeper:2181 KAFKA_CFG_BROKER_ID=1", "", "zookeeper.connect is not supported")]
     [InlineData(Roles, "/var/lib/kafka data/meta.properties", "Set log.dirs")]
     [InlineData(
         "PATH=/",

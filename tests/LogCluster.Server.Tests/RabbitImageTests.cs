@@ -1,3 +1,4 @@
+using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server.Configuration;
 
@@ -51,6 +52,7 @@ public sealed class RabbitImageTests : IDisposable
     [InlineData("rabbitmq.conf", "auth_backends.1 = ldap", "auth_backends.1")]
     [InlineData("rabbitmq.conf", "default_permissions.write = (", "default_permissions.write")]
     [InlineData("rabbitmq.conf", "default_pass = encrypted:abc", "default_pass")]
+    [InlineData("rabbitmq.conf", "cluster_formation.peer_discovery_backend = dns", "HOST3:9093")]
     [InlineData("rabbitmq.conf", "cluster_formation.classic_config.nodes.1 = rabbit@a", "cluster_formation")]
     [InlineData("rabbitmq.config", """[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5672}]}]}].""", "tcp_listeners")]
     [InlineData("rabbitmq.config", """[{rabbit, [{loopback_users, [<<"guest">>]}]}].""", "loopback_users")]
@@ -80,12 +82,48 @@ public sealed class RabbitImageTests : IDisposable
 
     [Theory]
     [InlineData("auth_mechanisms.1 = PLAIN\nmanagement.login_session_timeout = 60\nconsumer_timeout = 9", "amqp.consumer.timeout.ms", "9")]
+    [InlineData("default_queue_type = quorum", "amqp.default.queue.type", "quorum")]
+    [InlineData("prometheus.return_per_object_metrics = true", "amqp.prometheus.per.object", "true")]
+    [InlineData("cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.node_type = disc", "node.id", "1")]
     [InlineData("listeners.tcp.local = 127.0.0.1:5672", "listeners", "PLAINTEXT://127.0.0.1:9092")]
     [InlineData("listeners.tcp.1 = ::1:5672", "amqp.listeners", "PLAINTEXT://[::1]:5672")]
     [InlineData("listeners.tcp = none\nlisteners.ssl.1=1\nssl_options.certfile=a", "listeners", "PLAINTEXT://127.0.0.1:9092,SSL://:9093")]
     [InlineData("management.ssl.port = 15671\nmanagement.ssl.certfile = a", "amqp.management.listener", "https://:15671")]
     public void A_supported_key_becomes_a_setting(string text, string key, string value) =>
         Assert.Equal(value, Load(out var fault, Image, Write("rabbitmq.conf", text))?.Text(key) ?? fault);
+
+    [Theory]
+    [InlineData("rabbitmq_management", "prometheus.tcp.port = 9", null)]
+    [InlineData("rabbitmq_prometheus,rabbitmq_management", "", ":15692")]
+    [InlineData("rabbitmq_prometheus", "prometheus.tcp.port = 9\nprometheus.tcp.ip = ::1", "[::1]:9")]
+    [InlineData("rabbitmq_prometheus", "prometheus.tcp.listener = none", null)]
+    [InlineData("rabbitmq_prometheus", "prometheus.authentication.enabled = true", null)]
+    [InlineData("rabbitmq_prometheus", "prometheus.ssl.port = 15691", null)]
+    public void The_Prometheus_plugin_opens_its_port_unless_the_file_protects_it(string plugins, string text, string? address)
+    {
+        Write("plugins", $"[{plugins}].");
+        var config = Load(out _, Image, Write("rabbitmq.conf", text), $"RABBITMQ_ENABLED_PLUGINS_FILE={_directory}/plugins");
+        Assert.Equal(address, config!.AmqpPrometheusListener);
+    }
+
+    [Fact]
+    public void The_variables_that_a_cluster_is_advised_to_add_are_valid_and_require_authentication()
+    {
+        var file = Write(
+            "rabbitmq.conf",
+            string.Join('\n', "abc".Select(host => $"cluster_formation.classic_config.nodes.{host} = rabbit@{host}"))
+        );
+        Assert.Null(Load(out var advice, Image, file));
+        var variables = advice!
+            .Split("On b:")[0]
+            .Replace("${NODE_PASSWORD:?}", "secret", StringComparison.Ordinal)
+            .Split('\n')
+            .Where(line => line.StartsWith(' '))
+            .Select(line => line.Trim(' ', '\'').Replace(": '", "=", StringComparison.Ordinal));
+        var config = BrokerNode.Check(Load(out _, [Image, file, .. variables])!, "/");
+        Assert.Equal("a:9093,b:9093,c:9093", config.Text("controller.quorum.bootstrap.servers"));
+        Assert.True(config.IsGiven("authorizer.class.name") && config.IsGiven("logcluster.initial.scram.users"));
+    }
 
     [Fact]
     public void An_empty_definitions_directory_creates_no_guest()

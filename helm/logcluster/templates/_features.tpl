@@ -33,6 +33,12 @@ conflict checks all use this list. Each entry has these fields:
   "reserved" (list 5671 5672 15671 15672) "title" "AMQP" "reservedText" "the RabbitMQ ports") -}}
 {{- end -}}
 
+{{- if .Values.metrics.rabbitmq -}}
+{{- $features = append $features (dict
+  "name" "metrics" "ports" (dict "prometheus" 15692) "tls" false "settings" (dict "amqp.prometheus.listener" ":15692")
+  "reserved" (list 15692) "title" "the RabbitMQ metrics" "reservedText" "port 15692") -}}
+{{- end -}}
+
 {{- with (.Values.rocketmq).listener -}}
 {{- $tls := false -}}
 {{- range $.Values.listeners }}{{ if eq .name $.Values.rocketmq.listener }}{{ $tls = .tls }}{{ end }}{{ end -}}

@@ -11,6 +11,13 @@ spec:
   endpoints:
     - port: http
       relabelings: [{action: replace, targetLabel: job, replacement: {{ $job }}}]
+    {{- if .Values.metrics.rabbitmq }}
+    - port: prometheus
+    {{- end }}
+{{- end }}
+{{- with include "logcluster.featureService" (list . "metrics") }}
+---
+{{ . }}
 {{- end }}
 {{- if .Values.metrics.prometheusRule }}
 ---

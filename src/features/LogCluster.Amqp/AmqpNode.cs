@@ -18,6 +18,12 @@ public sealed class AmqpNode(QueueNode service)
         await ManagementApi.ServeAsync(await service.OpenFrontendAsync(), request);
 
     /// <summary>
+    /// Returns this node's RabbitMQ metrics in the Prometheus text format; null for an unknown path. Throws <see cref="IOException"/> if
+    /// the node is isolated or unresponsive.
+    /// </summary>
+    public Task<string?> ScrapeAsync(string path, string query) => new PrometheusScrape(service.Frontend).RenderAsync(path, query);
+
+    /// <summary>
     /// Installs the startup definitions and the default user, waiting for other nodes without a timeout. Throws
     /// <see cref="BrokerConfigurationException"/> with a one-sentence message.
     /// </summary>

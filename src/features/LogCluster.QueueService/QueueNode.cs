@@ -98,6 +98,9 @@ public sealed class QueueNode
 
     internal AmqpContext Context => _node;
 
+    /// <summary>The frontend, for reading statistics. Clients use <see cref="OpenFrontendAsync"/>.</summary>
+    internal QueueFrontend Frontend => _frontend;
+
     /// <inheritdoc cref="IQueueDeclarations.Version"/>
     public long DeclarationsVersion => _frontend.Topology.Version;
 

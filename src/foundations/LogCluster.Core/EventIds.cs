@@ -39,6 +39,9 @@ public static class EventIds
     public const int LimitReached = 1035;
     public const int GroupMemoryShort = 1036;
     public const int RabbitInstallationIncomplete = 1037;
+    public const int RabbitMetricsStarted = 1044;
+    public const int RabbitMetricsFailed = 1045;
+    public const int ZooKeeperIgnored = 1046;
     public const int RegistryStarted = 1050;
     public const int RegistryFailed = 1051;
     public const int SchemaRecordsSkipped = 1052;

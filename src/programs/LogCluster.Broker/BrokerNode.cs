@@ -77,6 +77,9 @@ public sealed class BrokerNode(
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
+    /// <inheritdoc cref="NodeRuntime.CountOpenFiles"/>
+    public Func<int> CountOpenFiles { get; init; } = () => 0;
+
     /// <summary>The features of this node.</summary>
     public NodeModules Modules { get; init; } = NodeModules.Default;
 
@@ -251,6 +254,8 @@ public sealed class BrokerNode(
         var runtime = _runtime = CreateRuntime(reserved);
         foreach (var module in Modules.All)
             module.CheckStorage(runtime, settings, config);
+        if (settings.Quorum.IsAlone && ZooKeeperSettings.AreGiven(config))
+            ZooKeeperSettings.LogZooKeeperIgnored(Log);
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         reserved.KeepReserve();
         await FormatAsync(settings, runtime, storage, stop);
@@ -387,6 +392,7 @@ public sealed class BrokerNode(
             Version = Version,
             Failpoints = Probe.Node,
             Process = Limits,
+            CountOpenFiles = CountOpenFiles,
             Limits = new(Log, _metrics?.Quotas.Refusals),
         };
     }

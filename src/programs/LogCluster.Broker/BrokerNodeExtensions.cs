@@ -1,3 +1,4 @@
+using LogCluster.Amqp;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Modules;
 using LogCluster.Core.Security;
@@ -26,6 +27,10 @@ public static class BrokerNodeExtensions
     /// <summary>Serves a call of RabbitMQ's management API.</summary>
     public static Task<ManagementResponse> ManageAmqpAsync(this BrokerNode node, ManagementRequest request) =>
         node.Part<AmqpPart>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
+
+    /// <inheritdoc cref="AmqpNode.ScrapeAsync"/>
+    public static Task<string?> ScrapeAmqpAsync(this BrokerNode node, string path, string query) =>
+        new AmqpNode(node.Part<AmqpPart>().Require()).ScrapeAsync(path, query);
 
     /// <inheritdoc cref="AmqpPart.CompletePasswordAsync"/>
     public static Task CompletePasswordAsync(this BrokerNode node, Caller caller, string password) =>

@@ -76,6 +76,15 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
     {
         CheckNeighbours(runtime.Disk, settings.DataDirectory);
+        // A single node would start with empty metadata, and treat all these logs as strays.
+        if (
+            settings.Quorum.IsAlone
+            && settings.LogDirectories.FirstOrDefault(path => MetaProperties.IsFromZooKeeper(runtime.Disk, path)) is { } foreign
+        )
+            throw new IOException(
+                $"{foreign} belongs to a Kafka broker whose metadata is in ZooKeeper, and was not changed. Use an empty directory, "
+                    + "or migrate that cluster to KRaft first."
+            );
         var storage = new NodeStorage(runtime, settings, opening);
         foreach (var (path, reason) in storage.Directories.Unopened)
             storage.LogDirectoryUnopened(path, reason);

@@ -8,6 +8,7 @@ using LogCluster.Server.Configuration;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
+using LogCluster.Server.Metrics;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Server;
@@ -37,6 +38,7 @@ internal static class NodeHost
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
             ManagementPort.AddressOf(config);
+            RabbitMetricsPort.AddressOf(config);
             RegistryPort.AddressOf(config);
             var rabbit = config.AmqpListeners is [] ? null : RabbitImage.Find(Environment.GetEnvironmentVariables(), hasAmqp: true);
             rabbit?.LogUnserved(config, log.Loggers);
@@ -53,6 +55,7 @@ internal static class NodeHost
             {
                 Version = ServerVersion.Text,
                 Limits = limits,
+                CountOpenFiles = ProcessMetrics.CountOpenFiles,
                 Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
                 OpenS3 = static location => new S3Store(location),
             };
@@ -117,12 +120,14 @@ internal static class NodeHost
         await ended;
         var management = await ManagementPort.StartAsync(node, config);
         var registry = await RegistryPort.StartAsync(node, config);
+        var rabbitMetrics = await RabbitMetricsPort.StartAsync(node, config);
         managed.SetResult();
         var addresses = string.Join(", ", node.Addresses.Select(listener => $"{listener.Name}://{listener.Address}"));
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (advice is not null)
             Say(advice);
         await using (management)
+        await using (rabbitMetrics)
         await using (registry)
         await using (await NodeConsole.StartAsync(node, config, ServerVersion.Text))
         {

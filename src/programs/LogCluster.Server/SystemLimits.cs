@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using LogCluster.Node.Runtime;
-using LogCluster.Server.Metrics;
 
 namespace LogCluster.Server;
 
@@ -13,8 +12,7 @@ internal static partial class SystemLimits
     /// Raises the soft open file limit to the hard limit, and returns the file and memory limits. Services default to 1,024 files for
     /// select(2), too few for a thousand topics. In a container, the container's memory limit applies.
     /// </summary>
-    public static ProcessLimits Claim() =>
-        new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles()) { CountOpenFiles = ProcessMetrics.CountOpenFiles };
+    public static ProcessLimits Claim() => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles());
 
     private static long RaiseOpenFiles()
     {

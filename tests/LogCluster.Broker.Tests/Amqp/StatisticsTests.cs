@@ -100,6 +100,76 @@ public sealed class StatisticsTests : IDisposable
         Assert.True((long)full["disk_free"]! < (long)full["disk_free_limit"]!);
     }
 
+    [Fact]
+    public void The_memory_alarm_lasts_while_a_publisher_waits_for_memory()
+    {
+        const string Alarm = "rabbitmq_alarms_memory_used_watermark";
+        var pool = _cluster.Node(1).Budgets!.AmqpPublishes;
+        _cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("jobs");
+            pool.Charge(pool.LimitBytes + pool.OverdraftBytes);
+            _ = channel.PublishAsync("", "jobs", Body);
+            await _cluster.Delay(TimeSpan.FromSeconds(5));
+        });
+        Assert.Equal(1, Sum("/metrics", Alarm));
+        Assert.Single(Get("nodes").AsArray(), node => (bool)node!["mem_alarm"]!);
+        _cluster.RunAmqp(2, _ =>
+        {
+            pool.Release(pool.LimitBytes + pool.OverdraftBytes);
+            return _cluster.Delay(TimeSpan.FromSeconds(2));
+        });
+        Assert.Equal(0, Sum("/metrics", Alarm));
+    }
+
+    [Fact]
+    public void The_scrapes_of_all_nodes_count_each_queue_and_connection_once()
+    {
+        const string Name = "a\"b\\c";
+        const string Labels = """{vhost="/",queue="a\"b\\c"}""";
+        Assert.Equal(0, Sum("/metrics", "rabbitmq_queues"));
+        _cluster.RunAmqp(1, async channel =>
+        {
+            await channel.FillAsync(await channel.DeclareAsync("mine", exclusive: true), "1");
+            await channel.FillAsync(await channel.DeclareAsync(Name), "1", "2", "3");
+            await channel.ConsumeAsync(Name, prefetch: 1);
+            await channel.NextAsync();
+        });
+        Assert.Equal(3, Sum("/metrics", "rabbitmq_queue_messages_ready"));
+        Assert.Equal(4, Sum("/metrics", "rabbitmq_global_messages_received_total"));
+        foreach (var series in (string[])["connections", "queue_consumers", "queue_messages_unacked", "global_messages_delivered_total"])
+            Assert.Equal(1, Sum("/metrics", $"rabbitmq_{series}"));
+        Assert.Equal(2, Sum("/metrics/per-object", $"rabbitmq_queue_messages_ready{Labels}"));
+        Assert.Equal(3, Sum("/metrics/detailed", $"rabbitmq_detailed_queue_messages{Labels}", "?family=queue_coarse_metrics&vhost=%2F"));
+        Assert.Equal(0, Sum("/metrics/detailed", $"rabbitmq_detailed_queue_messages{Labels}", "?family=queue_coarse_metrics&vhost=x"));
+    }
+
+    [Fact]
+    public void A_scrape_reports_a_lost_peer_and_fails_on_an_isolated_node()
+    {
+        _cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
+        _cluster.Kill(2);
+        _cluster.Run(() => _cluster.Delay(TimeSpan.FromSeconds(20)));
+        Assert.Contains("\nrabbitmq_unreachable_cluster_peers_count 1\n", Scrape(1, "/metrics"), StringComparison.Ordinal);
+        _cluster.Kill(3);
+        _cluster.Run(() => _cluster.Delay(TimeSpan.FromSeconds(30)));
+        Assert.Throws<IOException>(() => Scrape(1, "/metrics"));
+    }
+
+    private int Sum(string path, string series, string query = "") =>
+        Enumerable
+            .Range(1, 3)
+            .SelectMany(id => Scrape(id, path, query).Split('\n'))
+            .Where(line => line.StartsWith($"{series} ", StringComparison.Ordinal))
+            .Sum(line => int.Parse(line.AsSpan(series.Length), provider: null));
+
+    private string Scrape(int id, string path, string query = "")
+    {
+        string? text = null;
+        _cluster.Run(() => _cluster.Machine(id).Run(async () => text = await _cluster.Node(id).ScrapeAmqpAsync(path, query)));
+        return text!;
+    }
+
     private long[] Stats(string path, params string[] names) => Array.ConvertAll(names, name => (long)Get(path)["message_stats"]![name]!);
 
     private JsonNode Get(string path)

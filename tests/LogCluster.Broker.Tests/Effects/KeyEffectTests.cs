@@ -136,6 +136,8 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
         ("LogCluster.Broker.Tests/Amqp/PermissionTests.cs", ["amqp.virtual.host.notes"]),
         ("LogCluster.Broker.Tests/Amqp/QuorumQueueTests.cs", ["amqp.quorum.queue.behavior", "amqp.quorum.virtual.hosts"]),
+        ("LogCluster.Broker.Tests/Amqp/DefaultQueueTypeTests.cs", ["amqp.default.queue.type", "amqp.classic.virtual.hosts"]),
+        ("LogCluster.Interop.Tests/Monitoring/AlertTests.cs", ["amqp.prometheus.listener", "amqp.prometheus.per.object"]),
         ("LogCluster.Broker.Tests/Amqp10/AddressTests.cs", ["amqp.auto.create.queues.enable"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpKeyTests.cs", ["amqp.server.product", "amqp.server.version"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpAdministrationTests.cs", ["amqp.queue.id"]),

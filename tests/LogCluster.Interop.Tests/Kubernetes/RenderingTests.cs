@@ -133,6 +133,15 @@ public sealed class RenderingTests
         Assert.Contains("port: 9876", objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
     }
 
+    [HelmFact]
+    public async Task The_RabbitMQ_metrics_are_scraped_but_not_exposed_with_AMQP()
+    {
+        var objects = await RenderAsync("amqp.listener=internal,metrics.rabbitmq=true,metrics.serviceMonitor=true");
+        Assert.Contains(objects, one => one.Text.Contains("amqp.prometheus.listener=:15692", StringComparison.Ordinal));
+        Assert.Equal("mine-metrics", objects.Single(one => one.Text.Contains("port: 15692", StringComparison.Ordinal)).Name);
+        Assert.Contains("port: prometheus", objects.Single(one => one.Kind == "ServiceMonitor").Text, StringComparison.Ordinal);
+    }
+
     [HelmTheory]
     [InlineData("false", 5672, "0.0.0.0:15672")]
     [InlineData("true", 5671, "https://0.0.0.0:15671")]

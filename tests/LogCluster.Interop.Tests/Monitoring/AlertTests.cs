@@ -104,22 +104,36 @@ public sealed partial class AlertTests
     [Fact]
     public async Task The_alerts_for_AMQP_fire_for_a_full_queue_and_a_blocked_publisher()
     {
-        var port = Ports.Free();
-        await using var nodes = await AmqpNodes.StartAsync(1, $"logcluster.http.listener=127.0.0.1:{port}");
+        var (port, pluginPort) = (Ports.Free(), Ports.Free());
+        await using var nodes = await AmqpNodes.StartAsync(
+            1,
+            $"logcluster.http.listener=127.0.0.1:{port}",
+            $"amqp.prometheus.listener=127.0.0.1:{pluginPort}",
+            "amqp.prometheus.per.object=true"
+        );
         var rules = Wait().Replace(await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml")), "for: 1s");
-        await using var prometheus = await PrometheusProcess.StartAsync([port], rules);
+        await using var prometheus = await PrometheusProcess.StartAsync([port, pluginPort], rules);
         await prometheus.UntilDataAsync(["logcluster_amqp_refused_total == 0"]);
         await using var client = await AmqpClient.ConnectAsync(nodes.UriOf(1));
 
         await client.DeclareAsync("full", new() { ["x-max-length"] = 1, ["x-overflow"] = "reject-publish" });
         await client.PublishAsync("full", "fits");
         await Assert.ThrowsAsync<PublishException>(() => client.PublishAsync("full", "too many"));
+        await prometheus.UntilDataAsync([
+            "rabbitmq_queue_messages_ready{queue=\"full\"} == 1 and rabbitmq_queue_consumers == 0",
+            "rabbitmq_process_open_fds / rabbitmq_process_max_fds * on (instance) group_left (rabbitmq_node) rabbitmq_identity_info > 0",
+        ]);
+        await client.DeclareAsync("short", new() { ["x-max-length"] = 1 });
+        await client.PublishAsync("short", "dropped");
+        await client.PublishAsync("short", "delivered");
+        await client.Channel.BasicGetAsync("short", autoAck: true);
         await client.DeclareAsync("slow");
         await QuorumText.Logctl(nodes.Brokers.Bootstrap, "quotas", "set", "client-id/amqp", "--produce", "1KB").OutputAsync();
         // More than the large messages that a connection may have in flight.
         var publishing = Task.WhenAll(Enumerable.Range(0, 12).Select(_ => client.PublishAsync("slow", new('x', 3 << 20))));
 
         await prometheus.UntilDataAsync([Fired("LogClusterAmqpMessagesRefused"), Fired("LogClusterAmqpPublishersBlocked")]);
+        await prometheus.UntilDataAsync(await DashboardQueriesAsync("Queues"));
         await nodes.Nodes[0].KillAsync();
         await publishing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
@@ -145,6 +159,7 @@ public sealed partial class AlertTests
             .OutputAsync();
         await QuorumText.Logctl(node.Bootstrap, "produce", "old").RunAsync(input => input.WriteAsync("waits"u8.ToArray()).AsTask());
 
+        await prometheus.UntilDataAsync(await DashboardQueriesAsync("Backup"));
         using var stop = new CancellationTokenSource();
         var growing = disk.GrowAsync(stop.Token);
         await prometheus.UntilDataAsync([
@@ -198,7 +213,8 @@ public sealed partial class AlertTests
     private static string Fired(string alert, string labels = "") =>
         $"last_over_time(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\",{labels}}}[5m])";
 
-    private static async Task<List<string>> DashboardQueriesAsync()
+    /// <summary>Returns the queries of the panels titled "FEATURE: ...", or by default those that every cluster fills.</summary>
+    private static async Task<List<string>> DashboardQueriesAsync(string? feature = null)
     {
         using var dashboard = JsonDocument.Parse(await File.ReadAllTextAsync(Path.Combine(Files, "dashboard.json")));
         return
@@ -206,6 +222,7 @@ public sealed partial class AlertTests
             .. dashboard
                 .RootElement.GetProperty("panels")
                 .EnumerateArray()
+                .Where(panel => feature == ($"{panel.GetProperty("title")}".Split(':') is [var prefix, _] ? prefix : null))
                 .SelectMany(panel => panel.GetProperty("targets").EnumerateArray())
                 .Select(target =>
                     target

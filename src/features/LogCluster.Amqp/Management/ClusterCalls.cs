@@ -59,7 +59,7 @@ internal sealed class ClusterCalls(ApiCall call)
         row["node"] = ClientLogin.NameOf(node.Self);
         row["rates_mode"] = "basic";
         row["disable_stats"] = false;
-        row["default_queue_type"] = default(QueueArguments).Type;
+        row["default_queue_type"] = node.Config.AmqpDefaultQueueType;
         row["quorum_queue_behavior"] = node.Config.AmqpQuorumQueueBehavior;
         row["user_management"] = call.Users.Obstacle ?? "on";
         row["message_stats"] = MessageStats.Of(

@@ -17,6 +17,7 @@ namespace LogCluster.Amqp.Management;
 internal sealed class HostCalls(ApiCall call)
 {
     private const string HostsKey = "amqp.virtual.hosts";
+    private const string ClassicHostsKey = "amqp.classic.virtual.hosts";
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
     private const string NotesKey = "amqp.virtual.host.notes";
     private const string TypeField = "default_queue_type";
@@ -86,6 +87,7 @@ internal sealed class HostCalls(ApiCall call)
         await SetNoteAsync(NoteOf(host).With(settings));
         // First the type, so that no queue is declared without it.
         await AlterAsync(QuorumHostsKey, host, adds: type == "quorum");
+        await AlterAsync(ClassicHostsKey, host, adds: type == "classic" && call.Node.Config.AmqpDefaultQueueType != type);
         await AlterAsync(HostsKey, host, adds: true);
         call.Permissions.Audit(isNew ? $"added vhost '{host}'" : $"changed vhost '{host}', whose default queue type is {type}");
         return ManagementResponse.Stored(isNew);
@@ -118,6 +120,7 @@ internal sealed class HostCalls(ApiCall call)
         await call.Catalog.RemoveAsync(call.Catalog.Current.Entries.Where(entry => entry.Key.VirtualHost == host));
         await SetNoteAsync(new(host));
         await AlterAsync(QuorumHostsKey, host, adds: false);
+        await AlterAsync(ClassicHostsKey, host, adds: false);
         await AlterAsync(HostsKey, host, adds: false);
         call.Permissions.Audit($"deleted vhost '{host}'");
         var connections = await call.ListConnectionsAsync(host);
@@ -191,8 +194,7 @@ internal sealed class HostCalls(ApiCall call)
             await AlterAsync(NotesKey, entry, adds: false);
     }
 
-    private string DefaultTypeOf(string host) =>
-        call.Node.Config.AmqpQuorumVirtualHosts.Contains(host, StringComparer.Ordinal) ? "quorum" : "classic";
+    private string DefaultTypeOf(string host) => call.Node.DefaultsToQuorum(host) ? "quorum" : "classic";
 
     private List<Destination> EntriesOf(string host) => call.Topology.Destinations.FindAll(entry => entry.VirtualHost == host);
 

@@ -15,6 +15,7 @@ namespace LogCluster.Backup.Restoring;
 internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, RestorePlan plan)
 {
     private const string HostsKey = RestoreContents.HostsKey;
+    private const string ClassicHostsKey = "amqp.classic.virtual.hosts";
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
     private const string HostNotesKey = "amqp.virtual.host.notes";
     private const int ListedGrantsMax = 5_000;
@@ -118,6 +119,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         // A new cluster gets the default queue types and the descriptions with the other broker settings.
         if (isNewCluster)
             return;
+        Append(ClassicHostsKey, plan.Contents.BrokerListOf(ClassicHostsKey).FindAll(missing.Contains));
         Append(QuorumHostsKey, plan.Contents.BrokerListOf(QuorumHostsKey).FindAll(missing.Contains));
         Append(
             HostNotesKey,

@@ -12,6 +12,9 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>Queries all live brokers for their queues and connections. Only the Try methods require every response.</summary>
 internal readonly struct ClusterSurvey(QueueFrontend frontend)
 {
+    /// <summary>Whether to query only this node.</summary>
+    public bool IsLocal { get; init; }
+
     /// <summary>Registers the handlers with which this node responds to surveys.</summary>
     public static void RegisterHandlers(QueueFrontend frontend, LeaderTable leaders)
     {
@@ -99,7 +102,9 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
     private async Task<List<SurveyResult?>> AskAsync(SurveyOperation survey)
     {
         var (node, links) = (frontend.Node, frontend.Links);
-        var brokers = node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
+        var brokers = IsLocal
+            ? [node.Self]
+            : node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
         var results = await brokers.Select(broker => links.CallAsync<SurveyResult>(broker, survey)).InOrderAsync();
         return [.. results.Where((_, index) => !links.RunsKafka(brokers[index]))];
     }

@@ -32,7 +32,7 @@ internal static class NodeResources
                 DiskFreeBytes = reserveBytes + usableBytes,
                 DiskFreeBytesMin = reserveBytes + LogDirectory.FreeBytesMin,
                 HasDiskAlarm = usableBytes < LogDirectory.FreeBytesMin,
-                OpenFiles = process.CountOpenFiles(),
+                OpenFiles = node.Runtime.CountOpenFiles(),
                 OpenFilesMax = process.OpenFilesMax,
                 UptimeMs = node.MonotonicMs - node.Runtime.StartedMs,
             },

@@ -152,10 +152,7 @@ internal sealed class QueueOperations(ClientSession session)
             request is { Durable: true, Exclusive: false, AutoDelete: false, Name.Length: > 0 }
             && !arguments.NamesType
             && !arguments.IsAutoCreated
-            && (
-                new QueueArguments(known?.Arguments ?? default).IsAutoCreated
-                || Node.Config.AmqpQuorumVirtualHosts.Contains(session.VirtualHost, StringComparer.Ordinal)
-            )
+            && (new QueueArguments(known?.Arguments ?? default).IsAutoCreated || Node.DefaultsToQuorum(session.VirtualHost))
             && (known is null || new QueueArguments(known.Arguments).IsQuorum);
         return request with { Arguments = isQuorum ? arguments.AsQuorum() : arguments.Table };
     }

@@ -124,6 +124,11 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
             return _random.Next();
     }
 
+    /// <summary>Returns whether a new durable queue in this virtual host is a quorum queue, unless its declaration names a type.</summary>
+    internal bool DefaultsToQuorum(string virtualHost) =>
+        Config.AmqpQuorumVirtualHosts.Contains(virtualHost, StringComparer.Ordinal)
+        || (Config.AmqpDefaultQueueType == "quorum" && !Config.AmqpClassicVirtualHosts.Contains(virtualHost, StringComparer.Ordinal));
+
     public bool IsLive(NodeId broker) => Image.Brokers.GetValueOrDefault(broker) is { IsFenced: false };
 
     /// <summary>Returns the live leader of a partition, or <see cref="NodeId.None"/>.</summary>

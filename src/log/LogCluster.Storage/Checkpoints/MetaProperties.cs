@@ -38,6 +38,20 @@ public sealed record MetaProperties(string ClusterId, NodeId NodeId, Uuid Direct
         return new MetaProperties(clusterId, new NodeId(nodeId), directoryId);
     }
 
+    /// <summary>Returns whether a broker in ZooKeeper mode wrote the directory's identity; false if the file cannot be read.</summary>
+    public static bool IsFromZooKeeper(IDisk disk, string directory)
+    {
+        try
+        {
+            var lines = disk.TryReadText(Path.Combine(directory, FileName))?.Split('\n', StringSplitOptions.TrimEntries) ?? [];
+            return PropertiesFile.Parse(lines).Any(entry => entry is (_, "version", "0"));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        {
+            return false;
+        }
+    }
+
     public void Write(IDisk disk, string directory) =>
         disk.ReplaceText(
             Path.Combine(directory, FileName),

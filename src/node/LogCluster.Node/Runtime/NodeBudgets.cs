@@ -142,9 +142,6 @@ public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
     /// </summary>
     private const int ConnectionsShareMax = 4_096;
 
-    /// <summary>Counts the open files and sockets of the process; 0 if that is unknown.</summary>
-    public Func<int> CountOpenFiles { get; init; } = () => 0;
-
     /// <summary>
     /// Caps the number of open log files. Logs and connections each get half of the file descriptors, so neither can starve the other.
     /// </summary>

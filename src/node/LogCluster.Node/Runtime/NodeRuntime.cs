@@ -29,6 +29,9 @@ public sealed record NodeRuntime(
 
     public required ProcessLimits Process { get; init; }
 
+    /// <summary>Counts the open files and sockets of the process; 0 if that is unknown.</summary>
+    public required Func<int> CountOpenFiles { get; init; }
+
     /// <summary>The monotonic time at which the node started.</summary>
     public long StartedMs { get; } = Time.MonotonicMs();
 

@@ -121,10 +121,10 @@ internal static class ListenerRules
             // Each node of such a cluster would otherwise start as a cluster of its own.
             if (quorum.JoinsByItself || config.IsGiven("controller.quorum.voters") || config.IsGiven("controller.quorum.bootstrap.servers"))
                 yield return $"This node has cluster settings, but no controllers. List them in {Keys}.";
-            if (config.Ignored.Contains("zookeeper.connect", StringComparer.Ordinal))
+            if (ZooKeeperSettings.AreGiven(config) && !ZooKeeperSettings.DescribeSingleBroker(config))
             {
-                yield return "zookeeper.connect is not supported. Remove it: the nodes themselves are the controllers. A cluster of "
-                    + $"several nodes requires {Keys} instead.";
+                yield return "zookeeper.connect is not supported: the nodes themselves are the controllers. For a single node, remove it. "
+                    + $"A cluster of several nodes requires {Keys} instead.";
             }
 
             yield break;

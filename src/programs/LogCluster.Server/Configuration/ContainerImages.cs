@@ -64,13 +64,13 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     /// <summary>The path of a configuration file mounted for the Apache or Bitnami image; null if there is none.</summary>
     public string? MountedFile => Array.Find(MountedFiles, path => exists(path));
 
-    private bool IsBitnami => Text("KAFKA_CFG_PROCESS_ROLES") is not null;
+    private bool IsBitnami => (Text("KAFKA_CFG_PROCESS_ROLES") ?? Text("KAFKA_CFG_ZOOKEEPER_CONNECT")) is not null;
 
     /// <summary>
     /// Whether the environment is meant for a Kafka container image, so that the image's paths apply. These images require the process
-    /// roles whenever any environment variable is set.
+    /// roles or a ZooKeeper address whenever any environment variable is set.
     /// </summary>
-    private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
+    private bool IsImage => IsBitnami || (Text("KAFKA_PROCESS_ROLES") ?? Text("KAFKA_ZOOKEEPER_CONNECT")) is not null;
 
     /// <summary>Returns whether <see cref="Complete"/> handles an environment variable that does not map directly to a setting.</summary>
     public static bool Reads(string variable) =>

@@ -14,7 +14,7 @@ namespace LogCluster.Server.Configuration;
 
 /// <summary>
 /// Applies <see cref="RabbitSettings"/> to a node with an AMQP listener. It reports unsupported settings, and rejects those that affect
-/// security. Its methods throw <see cref="BrokerConfigurationException"/> with a one-sentence message.
+/// security. Its methods throw <see cref="BrokerConfigurationException"/>.
 /// </summary>
 internal sealed partial class RabbitImage
 {
@@ -25,20 +25,23 @@ internal sealed partial class RabbitImage
     private const string LoginsOrigin = "default for RabbitMQ's users";
     private const string OwnFolder = "logcluster";
 
+    private static readonly string[] QuorumKeys = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
+
     /// <summary>The settings which show that the operator has configured access control, or that other nodes must connect.</summary>
     private static readonly string[] SecurityKeys =
     [
         AuthorizerKey,
         "listener.security.protocol.map",
         "sasl.enabled.mechanisms",
-        "controller.quorum.voters",
-        "controller.quorum.bootstrap.servers",
+        .. QuorumKeys,
     ];
 
     private static readonly (string Theirs, string Ours)[] Equivalents =
     [
         ("default_vhost", "amqp.virtual.hosts"),
         ("cluster_name", "logcluster.console.name"),
+        ("default_queue_type", "amqp.default.queue.type"),
+        ("prometheus.return_per_object_metrics", "amqp.prometheus.per.object"),
         ("consumer_timeout", "amqp.consumer.timeout.ms"),
     ];
 
@@ -56,6 +59,9 @@ internal sealed partial class RabbitImage
             else if (effect != RabbitEffect.Default)
                 _unserved.Add(setting);
         }
+
+        if (_unserved.Exists(ProtectsMetrics))
+            _unserved.AddRange(_served.Remove("plugin", out var plugin) ? [plugin] : []);
     }
 
     private bool IsImage => _served.ContainsKey("data_dir");
@@ -97,7 +103,10 @@ internal sealed partial class RabbitImage
             throw new BrokerConfigurationException(
                 $"{unknown.Origin} is not a known RabbitMQ setting. Correct its spelling, or remove it."
             );
-        List<ConfigValue> added = [];
+        var discovery = _unserved.FindAll(setting => RabbitKeys.EffectOf(setting) == RabbitEffect.Clusters);
+        if (discovery.Count > 0 && !Array.Exists(QuorumKeys, IsGiven))
+            throw new BrokerConfigurationException(RabbitClusterAdvice.For(discovery));
+        List<ConfigValue> added = listeners.Prometheus is { } metrics ? [OfImage("amqp.prometheus.listener", metrics)] : [];
         foreach (var (theirs, ours) in Equivalents)
         {
             if (_served.GetValueOrDefault(theirs) is { } setting)
@@ -193,6 +202,11 @@ internal sealed partial class RabbitImage
             ? [AmqpCatalog.AdministratorTag]
             : [.. given.Where(tag => tag.Value == "true").Select(tag => tag.Key[Prefix.Length..])];
     }
+
+    /// <summary>Returns whether a setting requires authentication or TLS for metrics, so that their port must stay closed.</summary>
+    private bool ProtectsMetrics(RabbitSetting setting) =>
+        setting.Key is "prometheus.authentication.enabled" or "authentication"
+        || (setting.Key.StartsWith("prometheus.ssl.", StringComparison.Ordinal) && !_served.ContainsKey("prometheus.tcp.port"));
 
     private bool Protects(RabbitSetting setting) =>
         setting.Key switch

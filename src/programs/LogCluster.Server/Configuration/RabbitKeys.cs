@@ -6,6 +6,8 @@ namespace LogCluster.Server.Configuration;
 /// <summary>Classifies how LogCluster handles each RabbitMQ setting, by key and value. The first matching rule applies.</summary>
 internal static class RabbitKeys
 {
+    public const string PrometheusPlugin = "rabbitmq_prometheus";
+
     /// <summary>Other spellings of supported keys.</summary>
     private static readonly Dictionary<string, string> Aliases = new(StringComparer.Ordinal)
     {
@@ -27,6 +29,10 @@ internal static class RabbitKeys
         (RabbitEffect.Applied, "consumer_timeout", value => ulong.TryParse(value, provider: null, out _)),
         (RabbitEffect.Applied, "listeners.tcp.* listeners.ssl.* node_port node_ip_address", IsText),
         (RabbitEffect.Applied, "management.tcp.port management.tcp.ip management.ssl.port management.ssl.ip", IsText),
+        (RabbitEffect.Applied, "default_queue_type", OneOf("classic quorum")),
+        (RabbitEffect.Applied, "plugin", OneOf(PrometheusPlugin)),
+        (RabbitEffect.Applied, "prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener", value => value.Length > 0),
+        (RabbitEffect.Applied, "prometheus.return_per_object_metrics", OneOf("true false")),
         (RabbitEffect.Applied, "listeners.tcp", OneOf("none")),
         (RabbitEffect.Applied, "auth_mechanisms.*", OneOf("PLAIN AMQPLAIN EXTERNAL")),
         (RabbitEffect.Applied, "ssl_cert_login_from", OneOf("common_name distinguished_name")),
@@ -44,6 +50,16 @@ internal static class RabbitKeys
         (RabbitEffect.Default, "log.console", OneOf("true")),
         (RabbitEffect.Default, "plugin", OneOf("rabbitmq_management rabbitmq_management_agent rabbitmq_auth_mechanism_ssl")),
         (RabbitEffect.Default, "plugin", OneOf("rabbitmq_delayed_message_exchange rabbitmq_consistent_hash_exchange")),
+        (RabbitEffect.Default, "prometheus.authentication.enabled", OneOf("false")),
+        (RabbitEffect.Default, "prometheus.path", OneOf("/metrics")),
+        // The default discovery backend finds only the listed peers. Other options of cluster_formation only tune the discovery.
+        (
+            RabbitEffect.Default,
+            "cluster_formation.peer_discovery_backend",
+            OneOf("classic classic_config rabbit_peer_discovery_classic_config")
+        ),
+        (RabbitEffect.Clusters, "cluster_formation.peer_discovery_backend cluster_formation.classic_config.nodes*", null),
+        (RabbitEffect.Clusters, "cluster_formation cluster_nodes", null),
         // Without these, the node is stricter or differs only in tuning.
         (RabbitEffect.Ignored, "auth_mechanisms.*", OneOf("ANONYMOUS")),
         (RabbitEffect.Ignored, OfTls("versions.*"), OneOf("tlsv1 tlsv1.1")),
@@ -51,12 +67,12 @@ internal static class RabbitKeys
         (RabbitEffect.Ignored, OfTls("*_timeout backlog compress max_keepalive"), null),
         (RabbitEffect.Ignored, "ssl_handshake_timeout ssl_allow_poodle_attack anonymous_login_* auth_cache.*", null),
         (RabbitEffect.Ignored, "definitions.skip_if_unchanged definitions.hashing.* management.listener.server.*", null),
-        // Authentication, authorization and encryption. A single node would also lose the replication that clustering provides.
+        // Authentication, authorization and encryption.
         (RabbitEffect.Rejected, "default_user* default_pass* default_permissions* load_definitions definitions* loopback_users*", null),
         (RabbitEffect.Rejected, "auth_* credential_validator* password_hashing_module trust_store.* proxy_protocol", null),
         (RabbitEffect.Rejected, "listener* node_port ssl* management.ssl.* management_ssl_* management.listener.* tcp_config", null),
         (RabbitEffect.Rejected, "management.oauth_* oauth_* *disable_basic_auth *restrictions* password_file username_file", null),
-        (RabbitEffect.Rejected, "cluster_formation* cluster_nodes rabbitmq_auth_* rabbitmq_trust_store", null),
+        (RabbitEffect.Rejected, "rabbitmq_auth_* rabbitmq_trust_store", null),
         // Other protocols and plugins, whose ports stay closed.
         (RabbitEffect.Ignored, "mqtt.* stomp.* stream.* web_* prometheus.* federation.* shovel.* event_exchange.* tracing.* aws.*", null),
         // Logging, statistics and the management UI.
@@ -115,4 +131,7 @@ internal enum RabbitEffect
 
     /// <summary>An unsupported security setting, which prevents startup.</summary>
     Rejected,
+
+    /// <summary>A peer discovery setting, which prevents startup unless a controller quorum is configured.</summary>
+    Clusters,
 }

@@ -29,6 +29,16 @@ internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting>
             : ",SSL:SASL_SSL"
         );
 
+    /// <summary>The address of the Prometheus plugin; null if the plugin or its listener is disabled.</summary>
+    public string? Prometheus =>
+        ValueOf("plugin") == RabbitKeys.PrometheusPlugin
+        && (ValueOf("prometheus.tcp.listener") ?? $"{ValueOf("prometheus.tcp.ip")}:{ValueOf("prometheus.tcp.port") ?? "15692"}")
+            is not "none"
+                and var address
+        && Split(address) is var (host, port)
+            ? $"{host}:{port}"
+            : null;
+
     private bool HasHttps => applied.ContainsKey("management.ssl.port");
 
     private bool UsesCertificates => Below("auth_mechanisms.").Any(mechanism => mechanism.Value == "EXTERNAL");

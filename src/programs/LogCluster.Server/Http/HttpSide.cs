@@ -41,6 +41,7 @@ internal sealed class HttpSide : IAsyncDisposable
     {
         _ = NodeConsole.AddressOf(config);
         _ = ManagementPort.AddressOf(config);
+        _ = RabbitMetricsPort.AddressOf(config);
         _ = RegistryPort.AddressOf(config);
         if (IsSet(config.OtlpEndpoint))
             OtlpExporter.Check(config);
