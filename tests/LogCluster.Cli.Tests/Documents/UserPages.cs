@@ -39,7 +39,7 @@ internal static partial class UserPages
 
     /// <summary>Matches decision records, generated references, and the guides whose examples require certificates or ACLs.</summary>
     [GeneratedRegex(
-        @"^docs/(decisions/|examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|users)\.md)",
+        @"^docs/(decisions/|examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|rotate|users)\.md)",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex Excluded();

@@ -28,6 +28,62 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task Old_and_new_connections_work_after_each_step_of_the_rotation_guide()
+    {
+        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/security/rotate.md"));
+        var steps = new Queue<string>(page.Split("```bash\n").Skip(1).Select(rest => rest.Split("```")[0]));
+        await StartAsync(nodes: 3);
+        await AsAdminAsync("topics create shop.orders --partitions 3");
+        await AsAdminAsync($"users create shop-a --new-password-file {_directory.Write("shop-a.txt", "the-old-password")}");
+        await AsAdminAsync("acls add shop-a write topic/shop.orders");
+
+        await RunStepsAsync(1, "shop-a");
+        await RunStepsAsync(1, "shop-b");
+        (
+            await new Logctl(Address)
+                .In(_directory.Path)
+                .RunAsync("--command-config admin.properties --user shop-a --password-file shop-a.txt topics list")
+        ).Failed(1, "Authentication failed");
+        await RunStepsAsync(1, "shop-b");
+        await RunStepsAsync(steps.Count, "shop-b");
+
+        // A restarted node trusts only the new CA, and needs new connections to the others.
+        await _nodes[2].KillAsync();
+        await _nodes[2].StartAgainAsync();
+        await AsAdminAsync("health --disk-full 100 --wait 60s");
+
+        async Task RunStepsAsync(int count, string user)
+        {
+            using var running = await WriteToEachNodeAsync(Connect(user));
+            for (; count > 0; count--)
+            {
+                var script = steps
+                    .Dequeue()
+                    .Replace("DNS:node", "IP:127.0.36.", StringComparison.Ordinal)
+                    .Replace("node$n:9092", $"127.0.36.$n:{_port}", StringComparison.Ordinal);
+                var shell = new Logctl(Address).In(_directory.Path).With("LOGCLUSTER_COMMAND_CONFIG", "admin.properties");
+                // The verification step fails until the nodes have reloaded their files.
+                await Wait.ForAsync(() => shell.RunInShellAsync($"set -e\n{script}"), result => result.ExitCode == 0);
+                using var restarted = await WriteToEachNodeAsync(Connect(user));
+                await WriteToEachNodeAsync(running);
+            }
+        }
+
+        IProducer<Null, byte[]> Connect(string user) =>
+            Producer(new(AdminConfig()) { SaslUsername = user, SaslPassword = SettingsIn($"{user}.txt")[0] });
+
+        static async Task<IProducer<Null, byte[]>> WriteToEachNodeAsync(IProducer<Null, byte[]> producer)
+        {
+            await Task.WhenAll(
+                Enumerable
+                    .Range(0, 3)
+                    .Select(index => producer.ProduceAsync(new Confluent.Kafka.TopicPartition("shop.orders", index), new()))
+            );
+            return producer;
+        }
+    }
+
+    [Fact]
     public async Task A_lone_node_with_TLS_advertises_the_name_in_its_certificate()
     {
         (await new Logctl().RunAsync($"security init {_directory.Path}")).Succeeded();
