@@ -159,6 +159,7 @@ docs: ## Generate docs/reference from the code
 site: ## Build the searchable documentation site in artifacts/site
 	@src/packaging/install site
 	@src/packaging/site artifacts/site
+	@node src/packaging/site-check.js artifacts/site
 
 chart-values: ## Regenerate the values table in the Helm chart README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md

@@ -14,6 +14,19 @@ const UNSTEMMED = new Set(["limitations", "liveness"]);
 const FILLER = new Set(
   "another anyone best give go happen happens know make much need one possible see set take tell three two up use want way work".split(" "),
 );
+// Everyday phrases in questions, with the terms that the pages use. An object may separate a verb from its particle.
+const PARAPHRASES = [
+  [/\b(?:take|throw|pull)\b(.*?)\b(?:away|out)\b/g, "remove $1"],
+  [/\bget rid of\b/g, "remove"],
+  [/\b(?:bring|get)\b(.*?)\bback\b/g, "restore $1"],
+  [/\broll\b(.*?)\bback\b/g, "rollback $1"],
+  [/\b(?:turn|switch)\b(.*?)\b(on|off)$/g, "turn $2 $1"],
+  [/\bfor good\b/g, "permanently"],
+  // With an object, the word describes a place, as in "behind a proxy".
+  [/\b(?:fall\w*|fell|far|way) behind\b|\bbehind\W*$|\b(?:can['\u2019]?t|cannot|not) keep(?:ing)? up\b/g, "lag"],
+  // An ordinal is rare, so it would outweigh its noun.
+  [/\ban? (?:second|third|fourth|fifth|sixth|seventh|\d+(?:nd|rd|th)|extra|additional)\b(?= \w)/g, "a"],
+];
 
 const sections = [];
 const sectionCounts = new Map();
@@ -70,7 +83,7 @@ const rarity = (term) => Math.log(1 + sections.length / ((sectionCounts.get(term
 
 /** Returns one clause for each word and word pair. A clause lists the terms that satisfy it, with their weights. */
 function parse(query) {
-  const stems = stemsOf(query);
+  const stems = stemsOf(PARAPHRASES.reduce((text, [phrase, term]) => text.replace(phrase, term), query.toLowerCase()));
   return [...new Set(termsOf(stems))].map((term) => {
     const isUnfinished = term === stems.at(-1) && !sectionCounts.has(term) && !synonyms.has(term);
     const alternatives = isUnfinished ? completionsOf(term) : (synonyms.get(term) ?? []);
