@@ -98,6 +98,7 @@ public sealed class StatisticsTests : IDisposable
         disk.Faults.CapacityBytes = 4_000_000;
         var full = Assert.Single(Get("nodes").AsArray(), node => (bool)node!["disk_free_alarm"]!)!;
         Assert.True((long)full["disk_free"]! < (long)full["disk_free_limit"]!);
+        Assert.True((bool)Get($"nodes/rabbit@{_cluster.Machine(2).Name}")["disk_free_alarm"]!);
     }
 
     [Fact]

@@ -69,8 +69,20 @@ internal sealed class NodeCalls(ApiCall call)
         return row;
     }
 
-    private BrokerImage? Find(string name) =>
-        call.Node.Image.Brokers.Values.FirstOrDefault(broker => ClientLogin.NameOf(broker.Id) == name);
+    /// <summary>
+    /// Finds a broker by its name, or as rabbit@HOST, which Nagios checks construct themselves. HOST is an advertised host name or its
+    /// first label. A single node matches any HOST, because it need not advertise one.
+    /// </summary>
+    private BrokerImage? Find(string name)
+    {
+        var brokers = call.Node.Image.Brokers.Values.ToList();
+        if (name.Split('@') is not ["rabbit", var host])
+            return brokers.Find(broker => ClientLogin.NameOf(broker.Id) == name);
+        var matches = brokers.FindAll(broker => brokers.Count == 1 || broker.Endpoints.Any(IsOnHost));
+        return matches is [var only] ? only : null;
+
+        bool IsOnHost(BrokerEndpoint endpoint) => $"{endpoint.Host}.".StartsWith($"{host}.", StringComparison.OrdinalIgnoreCase);
+    }
 
     private async Task<Dictionary<NodeId, SurveyResult>> ResourcesAsync() =>
         call.AllowsOnCluster(AclOperation.Describe) ? await call.Survey.ResourcesAsync() : [];
