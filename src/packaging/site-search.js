@@ -17,13 +17,14 @@ const FILLER = new Set(
 // Everyday phrases in questions, with the terms that the pages use. An object may separate a verb from its particle.
 const PARAPHRASES = [
   [/\b(?:take|throw|pull)\b(.*?)\b(?:away|out)\b/g, "remove $1"],
-  [/\bget rid of\b/g, "remove"],
+  [/\bget rid of\b/g, "delete remove"],
   [/\b(?:bring|get)\b(.*?)\bback\b/g, "restore $1"],
   [/\broll\b(.*?)\bback\b/g, "rollback $1"],
   [/\b(?:turn|switch)\b(.*?)\b(on|off)$/g, "turn $2 $1"],
   [/\bfor good\b/g, "permanently"],
   // With an object, the word describes a place, as in "behind a proxy".
-  [/\b(?:fall\w*|fell|far|way) behind\b|\bbehind\W*$|\b(?:can['\u2019]?t|cannot|not) keep(?:ing)? up\b/g, "lag"],
+  [/\b(?:fall\w*|fell|far|way) behind\b|\bbehind\W*$/g, "lag"],
+  [/\b(?:can['\u2019]?t|cannot|not) keep(?:ing)? up\b/g, "slow"],
   // An ordinal is rare, so it would outweigh its noun.
   [/\ban? (?:second|third|fourth|fifth|sixth|seventh|\d+(?:nd|rd|th)|extra|additional)\b(?= \w)/g, "a"],
 ];
