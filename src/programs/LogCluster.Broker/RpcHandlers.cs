@@ -1,4 +1,5 @@
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Modules;
@@ -22,6 +23,7 @@ internal static class RpcHandlers
         var table = services.BrokerCalls;
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
         table.Add(RpcCalls.DescribeClock, _ => clock.Describe());
+        table.Add(RpcCalls.DescribePermissions, (request, context) => Task.FromResult(OwnPermissions.Describe(context.Access, request)));
         table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }

@@ -141,6 +141,7 @@ public sealed class InternalRpcTests
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
             { Response: CallerVisibility visible } => visible is { Cluster: false, Topics: false, Groups: false },
             { Response: PeekQueueResponse peek } => peek is { UsesFetch: true, Batches.IsEmpty: true },
+            { Response: PermissionsResponse own } => own.Operations is [],
             { Response: LinkFrameResponse frame } => !frame.IsAccepted,
             _ => false,
         };
@@ -157,6 +158,7 @@ public sealed class InternalRpcTests
             RpcId.ChangeAmqp => Http("DELETE", $"queues/%2F/{Secret}"),
             RpcId.CallRegistry => Http("POST", $"/subjects/{Secret}/versions", """{"schema":"\"long\""}"""),
             RpcId.DeleteFromRegistry or RpcId.ForwardToRegistry => Http("DELETE", $"/subjects/{Secret}"),
+            RpcId.DescribePermissions => new PermissionsRequest { ResourceType = (sbyte)ResourceType.Topic, Name = Secret },
             RpcId.PeekQueue => new PeekQueueRequest { Topic = $"{Secret}-queue" },
             RpcId.SendLinkFrame => new LinkFrameRequest { Frame = new byte[1] },
             RpcId.RestoreMetadata => new RestoreMetadataRequest { Records = [new byte[1]] },

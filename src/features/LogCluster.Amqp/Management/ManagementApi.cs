@@ -143,6 +143,7 @@ internal static class ManagementApi
             ["declared-exchanges"] => await new ExchangeCalls(call).DescribeAsync(call.Visible<AmqpExchange>(host: null)),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
             ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),
+            ["allowed-operations", var kind, .. var names] => new AllowedOperations(call).List(kind, names),
             ["stopped-routes"] => new OwnedRoutes(call).ListStopped(),
             ["users", var user, "routes"] => new OwnedRoutes(call).ListDependingOn(user),
             _ => MissingFeatures.Read(call),

@@ -98,7 +98,7 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
 
     /// <summary>Returns whether the caller has the policymaker tag and a permission in the virtual host.</summary>
     /// <param name="host">The virtual host, or null to check only the tag.</param>
-    private bool IsPolicymakerIn(string? host) =>
+    public bool IsPolicymakerIn(string? host) =>
         call.Permissions.HasTag("policymaker") && (host is null || call.HostPermissions.HasPermissionIn(host));
 
     private PolicyRecord? FindForChange(string host, string name)

@@ -55,6 +55,9 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 
     public bool HasCatalogPermissionIn(string host) => _access.PermissionIn(host) is not null;
 
+    /// <inheritdoc cref="AmqpAccess.MayAllowSomeName"/>
+    public bool MayAllowSomeName(AclOperation operation, string host) => _access.MayAllowSomeName(operation, host);
+
     /// <summary>Throws if a topic permission forbids publishing (write) or binding (read) with a routing key.</summary>
     public void RequireKey(PermissionKind kind, AmqpExchange exchange, string key)
     {
@@ -165,9 +168,11 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// cluster ACLs can grant create and delete.
     /// </summary>
     public string? FindDenial(AclOperation operation, Protection target) =>
-        operation is AclOperation.Create or AclOperation.Delete && _access.OfKafka.Allows(operation, Resource.Cluster)
-            ? null
-            : _access.FindDenial(operation, target);
+        AllowsByCluster(operation) ? null : _access.FindDenial(operation, target);
+
+    /// <summary>Returns whether a cluster ACL allows this operation on every queue and exchange.</summary>
+    public bool AllowsByCluster(AclOperation operation) =>
+        operation is AclOperation.Create or AclOperation.Delete && _access.OfKafka.Allows(operation, Resource.Cluster);
 
     /// <summary>Throws unless the client may perform an operation on the target.</summary>
     /// <param name="subject">Names the queue or the exchange in the error.</param>

@@ -140,6 +140,14 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
             );
     }
 
+    /// <summary>Returns false if the operation is certainly denied for every name in a virtual host. It authorizes nothing.</summary>
+    public bool MayAllowSomeName(AclOperation operation, string host) =>
+        _access.AllowsAny(operation, ResourceType.Topic)
+        || PermissionIn(host)?.Values[(int)KindOf(operation)] is not (null or "" or "^$")
+        || (Acls?.Amqp?.Of(caller, ResourceType.Topic) ?? []).Any(rule =>
+            rule.Permission == PermissionType.Allow && rule.Covers(operation)
+        );
+
     /// <summary>Returns whether an operation is allowed. Meant for filtering, so it does not audit a denial.</summary>
     public bool Allows(AclOperation operation, Protection target) => _access.IsUnlimited || Decide(operation, target).IsAllowed;
 

@@ -43,6 +43,8 @@ public static class RpcCalls
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
     public static RpcCall<EmptyMessage, CallerVisibility> DescribeVisibility { get; } =
         new(RpcId.DescribeVisibility, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<PermissionsRequest, PermissionsResponse> DescribePermissions { get; } =
+        new(RpcId.DescribePermissions, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
 
     public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
         new(RpcId.DescribeExchange, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
