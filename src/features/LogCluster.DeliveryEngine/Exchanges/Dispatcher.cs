@@ -87,6 +87,7 @@ internal sealed class Dispatcher
                 RelayInstruction(message, action);
         }
 
+        _exchange.ReceivedCount++;
         switch (action)
         {
             case ExchangeAction.Send:

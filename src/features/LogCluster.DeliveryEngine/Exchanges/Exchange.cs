@@ -241,6 +241,8 @@ internal sealed class Exchange
             SourceId = State.SourceId,
             SourceCopied = State.SourceCopied,
             OwnerlessCrons = State.OwnerlessCrons,
+            Received = _context.ReceivedCount,
+            Delivered = _context.DeliveredCount,
             Delayed = State.Delayed,
             Prepared = State.Prepared,
             InDoubt = State.InDoubt,

@@ -74,11 +74,21 @@ internal sealed class ExchangeContext(
     /// <summary>Whether the turn has reached its change or routing limit, and so reads no further record.</summary>
     public bool IsTurnFull => Store.UncommittedBytes >= StepBytes || ChargedSteps >= TurnSteps;
 
+    /// <summary>The records received from producers since the partition was loaded.</summary>
+    public long ReceivedCount { get; set; }
+
+    /// <summary>The copies delivered since the partition was loaded.</summary>
+    public long DeliveredCount { get; private set; }
+
     public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
 
     public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
 
-    public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, WallClockMs - firstDueMs));
+    public void OnDelivered(int count, long firstDueMs)
+    {
+        DeliveredCount += count;
+        Metrics?.Delivered(Id.Topic, count, Math.Max(0, WallClockMs - firstDueMs));
+    }
 }
 
 /// <summary>The node services that exchanges depend on. Thread-safe.</summary>

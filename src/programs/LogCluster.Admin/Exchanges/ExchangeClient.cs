@@ -4,6 +4,8 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
+using LogCluster.Admin.Security;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
@@ -147,6 +149,19 @@ public sealed class ExchangeClient(AdminClient admin)
         };
     }
 
+    /// <summary>Reads the message counters of an exchange topic; null if the caller lacks READ, or a partition reports none.</summary>
+    public async Task<ExchangeCounters?> CountAsync(ExchangeInfo exchange)
+    {
+        // The console polls this, which must neither wait for an election nor fill the audit log with denials.
+        var allowed = await new PermissionClient(admin.Cluster).ListAsync(PermissionScope.Topic, exchange.Topic.Name, host: "");
+        if (allowed?.Contains(AclOperation.Read) != true || exchange.Topic.Partitions.Any(partition => partition.Leader.Value < 0))
+            return null;
+        var reports = (await ReportAsync(exchange)).Values;
+        return reports.Count == exchange.Topic.Partitions.Count && reports.All(report => report.Received >= 0)
+            ? new(admin.Cluster.Time.MonotonicMs(), reports.Sum(report => report.Received), reports.Sum(report => report.Delivered))
+            : null;
+    }
+
     /// <summary>Creates an exchange with the highest replication factor among its targets, and returns its settings.</summary>
     public async Task<Dictionary<string, string>> CreateAsync(
         string name,
@@ -202,6 +217,16 @@ public sealed class ExchangeClient(AdminClient admin)
         var names = bindings.SelectMany(list => list.Split(','), (_, binding) => ExchangeInfo.TargetOf(binding)).ToList();
         return names.ConvertAll((await admin.Cluster.DescribeAsync(names)).Require);
     }
+}
+
+/// <summary>The received records and delivered copies of an exchange at a monotonic time. A failover resets the counters.</summary>
+public sealed record ExchangeCounters(long AtMs, long Received, long Delivered)
+{
+    /// <summary>Returns the messages per second since an earlier sample; null without a sample, or if a counter has decreased.</summary>
+    public (double In, double Out)? RatesSince(ExchangeCounters? former) =>
+        former is not null && AtMs - former.AtMs is > 0 and var elapsedMs && Received >= former.Received && Delivered >= former.Delivered
+            ? ((Received - former.Received) * 1000.0 / elapsedMs, (Delivered - former.Delivered) * 1000.0 / elapsedMs)
+            : null;
 }
 
 /// <summary>The messages of an exchange by state. Each message counts in one state only.</summary>
