@@ -24,6 +24,8 @@ public static class WarningText
             PlanWarning.FewerReplicas w => $"This leaves only {Plural.Of(w.Count, "replica")}. Check that min.insync.replicas allows it.",
             PlanWarning.TooFewInSync w =>
                 $"Too few replicas of {Plural.Of(w.PartitionCount, "partition")} are in sync for that, so acks=all would fail.",
+            PlanWarning.PartitionsAdded => "Partitions cannot be removed. Keys may map to other partitions afterwards, so consumers may "
+                + "read a key's new records before its old records.",
             PlanWarning.LeadersUnclean =>
                 "Records that exist only on the missing brokers are lost permanently. If possible, start those brokers instead.",
             PlanWarning.GroupCreated w =>

@@ -117,6 +117,19 @@ public sealed class ManagementClient(Cluster cluster)
     /// <summary>Publishes a persistent message through the default exchange, and waits for its confirm.</summary>
     internal async Task PublishAsync(string host, string queue, byte[] body, IEnumerable<KeyValuePair<string, string>> headers)
     {
+        if (!await PublishAsync(host, "amq.default", queue, body, headers))
+            throw new AdminException($"The queue {queue} no longer exists.");
+    }
+
+    /// <summary>Publishes a persistent message to an exchange, and waits for its confirm. Returns whether it was routed.</summary>
+    public async Task<bool> PublishAsync(
+        string host,
+        string exchange,
+        string key,
+        byte[] body,
+        IEnumerable<KeyValuePair<string, string>> headers
+    )
+    {
         if (body.Length > BodyBytesMax)
             throw new AdminException(
                 $"This tool can publish at most {BodyBytesMax} bytes to an AMQP queue. Use an AMQP client for larger messages."
@@ -126,13 +139,12 @@ public sealed class ManagementClient(Cluster cluster)
             properties["headers"] = table;
         var message = new JsonObject
         {
-            ["routing_key"] = queue,
+            ["routing_key"] = key,
             ["payload"] = Convert.ToBase64String(body),
             ["payload_encoding"] = "base64",
             ["properties"] = properties,
         };
-        if ((bool?)(await ChangeAsync("POST", ["exchanges", host, "amq.default", "publish"], message))?["routed"] != true)
-            throw new AdminException($"The queue {queue} no longer exists.");
+        return (bool?)(await ChangeAsync("POST", ["exchanges", host, exchange, "publish"], message))?["routed"] == true;
     }
 
     internal Task PurgeAsync(string host, string name) => ChangeAsync("DELETE", ["queues", host, name, "contents"]);

@@ -72,6 +72,10 @@ public sealed class BackupClient(Cluster cluster)
         return report;
     }
 
+    /// <summary>Returns whether a restore has failed or is incomplete; for a preview, whether that is already certain.</summary>
+    public static bool HasFailed(BackupResponse.RestoreReport report) =>
+        report.Problem.Length > 0 || report.Differences.Count > 0 || report.Items.Exists(item => item.State == RestoreState.Failed);
+
     /// <summary>Returns the first reason why the backup is incomplete, as a clause; null if there is no problem.</summary>
     public static string? ProblemOf(BackupResponse.BackupStatus status) =>
         status.Address.Length == 0

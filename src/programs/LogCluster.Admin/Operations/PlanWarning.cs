@@ -20,6 +20,8 @@ public abstract record PlanWarning
 
     public sealed record FewerReplicas(int Count) : PlanWarning;
 
+    public sealed record PartitionsAdded : PlanWarning;
+
     public sealed record LeadersUnclean : PlanWarning;
 
     public sealed record GroupCreated(string Group, IReadOnlyList<string> ExistingGroups) : PlanWarning;

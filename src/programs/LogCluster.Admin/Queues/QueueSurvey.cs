@@ -35,6 +35,13 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
         return [.. queues.OrderBy(queue => queue.Name, StringComparer.Ordinal).ThenBy(queue => queue.Vhost, StringComparer.Ordinal)];
     }
 
+    /// <summary>Lists the figures of all queues. It does not diagnose AMQP queues, and omits their share consumers.</summary>
+    public async Task<List<QueueFigures>> ListFiguresAsync() =>
+        [
+            .. (await _amqp.QueuesAsync(host: null)).Select(queue => queue.Figures),
+            .. (await ListAsync(host: "")).Select(queue => queue.Figures),
+        ];
+
     /// <summary>Returns a queue and its consumers, by queue name or group name. Throws if the name is ambiguous.</summary>
     public async Task<QueueInfo> RequireAsync(string name, string? host = null)
     {

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Operations;
+using LogCluster.Admin.Security;
 using LogCluster.Core.Security;
 using LogCluster.WebConsole.Sessions;
 
@@ -9,6 +10,7 @@ internal static class AccessApi
 {
     public static void Map(RouteGroupBuilder api)
     {
+        api.MapGet("/permissions", PermissionsAsync).WithSummary("Your own permissions on a resource; without a name, on any of its kind.");
         api.MapGet("/users", UsersAsync).WithSummary("Lists SCRAM users.");
         api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user. With isNew=false it changes the password of one.");
         api.MapGet("/users/deletion", PlanUserDeletionAsync).WithSummary("Previews the deletion of a user.");
@@ -19,6 +21,9 @@ internal static class AccessApi
         api.MapGet("/quotas", QuotasAsync).WithSummary("All quotas.");
         api.MapPost("/quotas", SetQuotaAsync).WithSummary("Sets a quota. A null rate removes it.");
     }
+
+    private static Task<PermissionList> PermissionsAsync(Session session, PermissionScope scope, string name = "", string vhost = "") =>
+        session.CallAsync(async admin => new PermissionList(await new PermissionClient(admin.Cluster).ListAsync(scope, name, vhost)));
 
     private static Task<View<UserRow[]>> UsersAsync(Session session) =>
         session.ViewAsync("users", async admin =>
@@ -75,6 +80,9 @@ internal static class AccessApi
             return body.Rate is null ? "Removed the quota." : "Set the quota.";
         });
 }
+
+/// <summary>The operations that the user may perform; null if the broker does not report them.</summary>
+public sealed record PermissionList(AclOperation[]? Allowed);
 
 public sealed record UserRow(string Name, string[] Mechanisms);
 

@@ -25,15 +25,20 @@ internal static class BackupApi
                             topic.Name,
                             $"{topic.TopicId}",
                             BackupClient.AgeSecondsOf(status, topic.TimeMs) ?? 0,
-                            topic.SizeBytes
+                            topic.SizeBytes,
+                            topic.TimeMs,
+                            topic.Queue
                         ),
-                    ]
+                    ],
+                    [.. status.Unreleased]
                 )
-                : new BackupView("unknown", "", []));
+                : new BackupView("unknown", "", [], []));
 }
 
 /// <summary>The state is on, off or late; it is unknown on Apache Kafka, and for a user that may not describe the cluster.</summary>
-public sealed record BackupView(string State, string Text, DeletedTopicRow[] Deleted);
+/// <param name="Paused">The restored topics whose retention is paused.</param>
+public sealed record BackupView(string State, string Text, DeletedTopicRow[] Deleted, string[] Paused);
 
 /// <summary>A topic that a restore can bring back, as it was so many seconds ago.</summary>
-public sealed record DeletedTopicRow(string Name, string Id, double AgeSeconds, long Bytes);
+/// <param name="Queue">The AMQP queue that owned the topic; empty for other topics.</param>
+public sealed record DeletedTopicRow(string Name, string Id, double AgeSeconds, long Bytes, long TimeMs, string Queue);

@@ -15,8 +15,8 @@ internal static class BrokerApi
         api.MapGet("/brokers/{broker}/config", ConfigAsync).WithSummary("The settings of a broker. Secrets have no value.");
     }
 
-    private static Task<View<BrokerDetails>> DescribeAsync(Session session, int broker) =>
-        session.ViewAsync($"broker {broker}", async admin =>
+    private static Task<View<BrokerDetails>> DescribeAsync(Session session, int broker, string search = "") =>
+        session.ViewAsync($"broker {broker} {search}", async admin =>
         {
             var sizes = (await admin.Directories.DescribeAsync())
                 .Where(disk => disk.Broker.Value == broker)
@@ -40,7 +40,11 @@ internal static class BrokerApi
                 replicas.Count,
                 replicas.Count(row => row.IsLeader),
                 replicas.Count(row => !row.IsInSync),
-                [.. replicas.Take(ReplicasMax)]
+                [
+                    .. replicas
+                        .Where(row => $"{row.Topic}-{row.Partition}".Contains(search, StringComparison.OrdinalIgnoreCase))
+                        .Take(ReplicasMax),
+                ]
             );
         });
 

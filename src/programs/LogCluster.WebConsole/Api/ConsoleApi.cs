@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Operations;
+using LogCluster.Admin.Security;
 using LogCluster.Core.Security;
 using LogCluster.WebConsole.Sessions;
 
@@ -17,6 +18,7 @@ internal static class ConsoleApi
         new SessionApi(sessions, settings).Map(api);
         ClusterApi.Map(api);
         BackupApi.Map(api);
+        RestoreApi.Map(api);
         BrokerApi.Map(api);
         PartitionApi.Map(api);
         TopicListApi.Map(api);
@@ -65,7 +67,10 @@ internal enum Exemption
 [JsonSerializable(typeof(NewMessage))]
 [JsonSerializable(typeof(NewQueue))]
 [JsonSerializable(typeof(NewRecord))]
+[JsonSerializable(typeof(NewSchema))]
 [JsonSerializable(typeof(NewTopic))]
+[JsonSerializable(typeof(PermissionList))]
+[JsonSerializable(typeof(PermissionScope))]
 [JsonSerializable(typeof(QuotaRow))]
 [JsonSerializable(typeof(RecordQuery))]
 [JsonSerializable(typeof(RecordRow))]
@@ -78,6 +83,7 @@ internal enum Exemption
 [JsonSerializable(typeof(View<MessageList>))]
 [JsonSerializable(typeof(View<QueueRow>))]
 [JsonSerializable(typeof(View<QueueRow[]>))]
+[JsonSerializable(typeof(View<QueueSummary>))]
 [JsonSerializable(typeof(View<CheckRow[]>))]
 [JsonSerializable(typeof(View<ConfigRow[]>))]
 [JsonSerializable(typeof(View<ExchangeDetails>))]

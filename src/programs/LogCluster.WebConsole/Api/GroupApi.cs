@@ -29,6 +29,8 @@ internal static class GroupApi
         api.MapGet("/group/hold", PlanHoldAsync).WithSummary("Previews a pause, or a resume if isHeld is false.");
         api.MapPost("/group/hold", HoldAsync).WithSummary("Pauses a group by revoking its members' partitions.");
         api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Resumes a paused group.");
+        api.MapGet("/group/deletion", PlanDeletionAsync).WithSummary("Previews the deletion of a group: the offsets that it would lose.");
+        api.MapDelete("/group", DeleteAsync).WithSummary("Deletes a consumer group and its offsets. The group must have no members.");
     }
 
     private static Task<View<GroupRow[]>> ListAsync(Session session) =>
@@ -51,9 +53,12 @@ internal static class GroupApi
                     )),
                 ],
                 [.. group.Lags.Select(lag => RowOf(lag, queue.GetValueOrDefault(lag.Partition).Queue))],
-                [.. (group.Notes?.Lags ?? []).Select(past => new LagPoint(past.AtMs, past.Records, past.AgeMs / 1000.0))]
+                PastOf(group)
             );
         });
+
+    internal static LagPoint[] PastOf(DiagnosedGroup? group) =>
+        [.. (group?.Notes?.Lags ?? []).Select(past => new LagPoint(past.AtMs, past.Records, past.AgeMs / 1000.0))];
 
     private static LagRow RowOf(PartitionLag lag, QueueState? queue) =>
         new(
@@ -186,6 +191,16 @@ internal static class GroupApi
             return isHeld ? $"Paused {title}."
                 : hasChanged ? $"Resumed {title}."
                 : $"{title} was not paused.";
+        });
+
+    private static Task<Preview> PlanDeletionAsync(Session session, string name) =>
+        session.CallAsync(async admin => Preview.Of([], await new GroupDeletion(admin, name).PlanAsync()));
+
+    private static Task<Outcome> DeleteAsync(Session session, string name) =>
+        session.ChangeAsync(async admin =>
+        {
+            await new GroupDeletion(admin, name).ApplyAsync();
+            return $"Deleted {name}.";
         });
 
     /// <summary>The name of the AMQP queue that a group belongs to; null for other groups.</summary>

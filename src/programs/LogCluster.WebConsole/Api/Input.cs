@@ -7,6 +7,8 @@ namespace LogCluster.WebConsole.Api;
 /// <summary>Parses the words of a request, and refuses those that make no sense.</summary>
 internal static class Input
 {
+    private const int PageRows = 50;
+
     public static RefusedException BadRequest(string sentence) => new(StatusCodes.Status400BadRequest, sentence);
 
     public static OffsetPosition Position(string text) =>
@@ -18,6 +20,10 @@ internal static class Input
         var info = await admin.Cluster.RequireTopicAsync(topic);
         return partition is { } only ? [info.RequirePartition(only)] : info.Ids;
     }
+
+    /// <summary>Returns one page of a list, counted from 0. A number out of range selects the nearest page.</summary>
+    public static IEnumerable<T> Page<T>(List<T> rows, int page) =>
+        rows.Skip(Math.Clamp(page, 0, Math.Max(0, rows.Count - 1) / PageRows) * PageRows).Take(PageRows);
 
     public static long WallClockMs(this AdminClient admin) => admin.Cluster.Time.WallClockMs();
 }

@@ -7,10 +7,11 @@ namespace LogCluster.WebConsole.Api;
 /// <param name="IsReady">False while members block a change of offsets, a fan-out is not drained, or there is nothing to do.</param>
 /// <param name="Moves">The offsets that would move; empty for operations that move none.</param>
 /// <param name="DeadLetters">The dead letters that a redrive would send.</param>
-/// <param name="TimeMs">The time of the change that an undo would take back.</param>
+/// <param name="TimeMs">The time of the change that an undo would take back, or of a restore point.</param>
 /// <param name="Changes">Other things that would change.</param>
 /// <param name="Record">The record that a group would skip.</param>
 /// <param name="Progress">The progress of a fan-out.</param>
+/// <param name="BackupId">The backup that a restore would read.</param>
 public sealed record Preview(
     string[] Warnings,
     bool IsReady,
@@ -19,7 +20,8 @@ public sealed record Preview(
     long? TimeMs = null,
     Difference[]? Changes = null,
     RecordRow? Record = null,
-    FanOutProgress? Progress = null
+    FanOutProgress? Progress = null,
+    string? BackupId = null
 )
 {
     internal static Preview Of(IReadOnlyList<PlanWarning> warnings, params IEnumerable<OffsetMove> moves) =>

@@ -21,6 +21,7 @@ internal static class QueueApi
     {
         api.MapGet("/queues", ListAsync).WithSummary("All AMQP queues and all share groups, with their status.");
         api.MapPost("/queues", CreateAsync).WithSummary("Creates an AMQP queue, or a share group.");
+        api.MapGet("/queue-summary", SummarizeAsync).WithSummary("The totals of queued messages, consumers and AMQP connections.");
         api.MapGet("/queue-names", NamesAsync).WithSummary("The topic and the group of each durable AMQP queue.");
         api.MapGet("/queue", DescribeAsync).WithSummary("A queue with its consumers and bindings.");
         api.MapGet("/queue/messages", PeekAsync)
@@ -49,8 +50,23 @@ internal static class QueueApi
 
     private static Task<View<QueueRow>> DescribeAsync(Session session, string name, string vhost = "") =>
         session.ViewAsync<QueueRow>($"queue {vhost.Length} {vhost} {name}", async (admin, former) =>
-            RowOf(await RequireAsync(admin, name, vhost), former?.Sample)
-        );
+        {
+            var queue = await RequireAsync(admin, name, vhost);
+            return RowOf(queue, former?.Sample) with { Past = GroupApi.PastOf(queue.Diagnosed) };
+        });
+
+    private static Task<View<QueueSummary>> SummarizeAsync(Session session) => session.ViewAsync("queue summary", async admin =>
+        {
+            var queues = await new QueueSurvey(admin, CancellationToken.None).ListFiguresAsync();
+            return new QueueSummary(
+                queues.Count,
+                queues.Count(queue => queue.Ready is null),
+                queues.Sum(queue => queue.Ready ?? 0),
+                queues.Sum(queue => queue.Unacknowledged ?? 0),
+                queues.Sum(queue => queue.Consumers ?? 0),
+                (await new ManagementClient(admin.Cluster).ConnectionsAsync()).Count
+            );
+        });
 
     private static QueueRow RowOf(QueueInfo queue, QueueInfo? former)
     {
@@ -126,8 +142,7 @@ internal static class QueueApi
     private static Task<Outcome> PublishAsync(Session session, NewMessage body, string name, string vhost = "") =>
         session.ChangeAsync(async admin =>
         {
-            var headers = body.Headers.Select(header => KeyValuePair.Create(header.Key, header.Value ?? ""));
-            using var publisher = new QueuePublisher(admin, await RequireAsync(admin, name, vhost), [.. headers]);
+            using var publisher = new QueuePublisher(admin, await RequireAsync(admin, name, vhost), body.ToHeaders());
             await publisher.PublishAsync(body.Body);
             await publisher.FlushAsync();
             return $"Published to {name}.";
@@ -245,6 +260,9 @@ public sealed record QueueRow(
     SubscriptionRow? Subscription
 )
 {
+    /// <summary>The history of the queue depth; empty in a list.</summary>
+    public LagPoint[] Past { get; init; } = [];
+
     /// <summary>The next read calculates the rates of a share group from it.</summary>
     internal QueueInfo? Sample { get; init; }
 }
@@ -254,4 +272,12 @@ public sealed record MessageList(MessageRow[] Messages, bool IsExact);
 
 public sealed record MessageRow(string Topic, RecordRow Record);
 
-public sealed record NewMessage(byte[] Body, Dictionary<string, string> Headers);
+public sealed record NewMessage(byte[] Body, Dictionary<string, string> Headers)
+{
+    internal KeyValuePair<string, string>[] ToHeaders() =>
+        [.. Headers.Select(header => KeyValuePair.Create(header.Key, header.Value ?? ""))];
+}
+
+/// <summary>The totals of all queues and AMQP connections that the user may see.</summary>
+/// <param name="Unavailable">The number of queues that report no figures, and are missing from the totals.</param>
+public sealed record QueueSummary(int Queues, int Unavailable, long Ready, long Unacknowledged, int Consumers, int Connections);

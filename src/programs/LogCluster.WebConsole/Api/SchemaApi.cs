@@ -5,27 +5,34 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>Shows the subjects of the schema registry.</summary>
+/// <summary>Shows the subjects of the schema registry, and registers schemas.</summary>
 internal static class SchemaApi
 {
-    private const int ListedMax = 100;
-
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/schemas", ListAsync).WithSummary("The first subjects whose names have this text, each with its latest version.");
+        api.MapGet("/schemas", ListAsync)
+            .WithSummary("Lists 50 subjects a page, from page 0, with their latest versions. Sorts by name or -name.");
         api.MapGet("/schema", ReadAsync).WithSummary("A version of a subject, how it differs from the one before, and its topics.");
+        api.MapPost("/schema/preview", PlanAsync)
+            .WithMetadata(Exemption.ChangesNothing)
+            .WithSummary("Checks the syntax and compatibility of a schema.");
+        api.MapPost("/schema", RegisterAsync).WithSummary("Registers a schema under a subject, unless it is already registered.");
     }
 
-    private static Task<View<SubjectList>> ListAsync(Session session, string search = "") =>
-        session.ViewAsync($"schemas {search}", async admin =>
+    private static Task<View<SubjectList>> ListAsync(Session session, string search = "", string sort = "name", int page = 0) =>
+        session.ViewAsync($"schemas {page} {sort.Length} {sort} {search}", async admin =>
         {
+            if (sort is not ("name" or "-name"))
+                throw Input.BadRequest($"Subjects cannot be sorted by {sort}.");
             try
             {
                 var names = (await admin.Registry.SubjectsAsync()).FindAll(name =>
                     name.Contains(search, StringComparison.OrdinalIgnoreCase)
                 );
+                if (sort == "-name")
+                    names.Reverse();
                 List<SubjectRow> rows = [];
-                foreach (var name in names.Take(ListedMax))
+                foreach (var name in Input.Page(names, page))
                 {
                     if (await admin.Registry.FindAsync(name) is { } latest)
                         rows.Add(new(name, latest.Version, latest.Id, latest.Source.Format));
@@ -57,6 +64,27 @@ internal static class SchemaApi
             );
         });
 
+    private static Task<Preview> PlanAsync(Session session, string name, NewSchema body) =>
+        session.CallAsync(async admin =>
+        {
+            var conflicts = await admin.Registry.CheckAsync(name, body.ToSource());
+            var current = await admin.Registry.FindAsync(name) is { } latest ? $"version {latest.Version}" : null;
+            var after = current is null ? "a new subject" : "a new version, unless this schema is already registered";
+            return new Preview(
+                [.. conflicts],
+                IsReady: conflicts is [],
+                Moves: [],
+                Changes: conflicts is [] ? [new(name, current, after)] : null
+            );
+        });
+
+    private static Task<Outcome> RegisterAsync(Session session, string name, NewSchema body) =>
+        session.ChangeAsync(async admin =>
+        {
+            var registered = await admin.Registry.RegisterAsync(name, body.ToSource());
+            return $"The schema is version {registered.Version} of {name}, with id {registered.Id}.";
+        });
+
     private static async Task<string[]> TopicsOfAsync(AdminClient admin, string subject)
     {
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Keys;
@@ -65,6 +93,15 @@ internal static class SchemaApi
             .Select(one => one.Topic);
         return [.. topics.Where(topic => topic == SubjectNames.TopicOf(subject)).Union(further, StringComparer.Ordinal)];
     }
+}
+
+/// <summary>A schema to register. The type is AVRO, PROTOBUF or JSON.</summary>
+public sealed record NewSchema(string Type, string Text, SchemaReference[]? References = null)
+{
+    internal SchemaSource ToSource() =>
+        Array.Exists(References ?? [], reference => reference is null)
+            ? throw Input.BadRequest("A reference cannot be null.")
+            : new(Type, Text, References ?? []);
 }
 
 public sealed record SubjectList(bool HasRegistry, SubjectRow[] Subjects, int Count);

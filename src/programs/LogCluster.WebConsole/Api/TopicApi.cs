@@ -4,7 +4,7 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>Creates, describes, trims and deletes one topic.</summary>
+/// <summary>Creates, describes, grows, trims and deletes one topic.</summary>
 internal static class TopicApi
 {
     private const int RatePoints = 30;
@@ -15,6 +15,9 @@ internal static class TopicApi
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
         api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records per second in the last minutes, by their timestamps.");
+        api.MapGet("/topics/{topic}/partitions", PlanPartitionsAsync).WithSummary("Previews an increase of the partition count.");
+        api.MapPost("/topics/{topic}/partitions", AddPartitionsAsync)
+            .WithSummary("Increases the partition count to this total. Requires the id of the topic.");
         api.MapGet("/topics/{topic}/trim", PlanTrimAsync).WithSummary("Previews a trim: the log start offsets that would move.");
         api.MapPost("/topics/{topic}/trim", TrimAsync)
             .WithSummary("Deletes the records that a preview has shown. Requires the id of the topic.");
@@ -70,6 +73,22 @@ internal static class TopicApi
             var timesMs = Enumerable.Range(-RatePoints, RatePoints + 1).Select(step => wallClockMs + (step * stepMs)).ToList();
             var counts = await TopicGrowth.CountAsync(admin, await admin.Cluster.RequireTopicAsync(topic), timesMs);
             return counts.Select((count, step) => new RatePoint(timesMs[step + 1], count * 1000.0 / stepMs)).ToArray();
+        });
+
+    private static Task<Preview> PlanPartitionsAsync(Session session, string topic, int count) =>
+        session.CallAsync(async admin =>
+        {
+            var current = (await admin.Cluster.RequireTopicAsync(topic)).Partitions.Count;
+            await admin.Topics.AddPartitionsAsync(topic, count, assignment: null, validateOnly: true);
+            return Preview.Of([new PlanWarning.PartitionsAdded()]) with { Changes = [new("Partitions", $"{current}", $"{count}")] };
+        });
+
+    private static Task<Outcome> AddPartitionsAsync(Session session, string topic, string id, int count) =>
+        session.ChangeAsync(async admin =>
+        {
+            await admin.Cluster.RequireTopicAsync(topic, id);
+            await admin.Topics.AddPartitionsAsync(topic, count, assignment: null, validateOnly: false);
+            return $"{topic} now has {count} partitions.";
         });
 
     private static Task<Preview> PlanTrimAsync(Session session, string topic, string to) =>

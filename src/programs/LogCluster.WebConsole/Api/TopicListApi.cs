@@ -9,8 +9,6 @@ namespace LogCluster.WebConsole.Api;
 /// <summary>The list of topics. All tabs of a session share one reading, and each gets a page of it.</summary>
 internal static class TopicListApi
 {
-    private const int PageRows = 50;
-
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/topics", ListAsync)
@@ -35,11 +33,7 @@ internal static class TopicListApi
         if (sort.StartsWith('-'))
             rows.Reverse();
         return new(
-            new(
-                [.. rows.Skip(Math.Clamp(page, 0, Math.Max(0, rows.Count - 1) / PageRows) * PageRows).Take(PageRows)],
-                rows.Count,
-                rows.Exists(row => row.Rate is not null) ? rows.Sum(row => row.Rate) : null
-            ),
+            new([.. Input.Page(rows, page)], rows.Count, rows.Exists(row => row.Rate is not null) ? rows.Sum(row => row.Rate) : null),
             view.Missing,
             view.AtMs
         );

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using LogCluster.Admin.Backups;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -139,10 +140,7 @@ internal static class RestoreCommand
             var report = context.Get(execute) ? await RunAsync(context, request, preview) : preview;
             Show(context, report, preview);
             ExecuteOption.Remind(context, execute);
-            return
-                report.Problem.Length > 0 || report.Differences.Count > 0 || report.Items.Exists(item => item.State == RestoreState.Failed)
-                ? ExitCode.Failed
-                : ExitCode.Done;
+            return BackupClient.HasFailed(report) ? ExitCode.Failed : ExitCode.Done;
         });
     }
 
@@ -199,17 +197,8 @@ internal static class RestoreCommand
                 );
         }
 
-        Say(
-            context,
-            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. Later records are not restored, and "
-                + "consumers may reprocess some."
-        );
-        foreach (var moved in preview.Lowered)
-            Say(context, $"Group {moved.Group} is rewound from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
-        foreach (var note in preview.Notes.Union(report.Notes, StringComparer.Ordinal).Concat(report.Differences))
+        foreach (var note in RestoreText.NotesOf(report, preview))
             Say(context, note);
-        foreach (var item in report.Items.Where(item => item.State == RestoreState.Failed))
-            Say(context, $"The {item.Kind} {item.Name} cannot be restored: {item.Problem}.");
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Failed))
             Say(context, "Before you try another restore point with --at, delete the partially restored topics: logctl restore cancel");
         if (report.Problem.Length > 0)
