@@ -2,7 +2,7 @@ import { expect } from "@playwright/test";
 import { connect as connectAmqp } from "amqplib";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CompressionTypes } from "kafkajs";
@@ -36,7 +36,7 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
     exchanges: "No exchanges.",
     queues: "No queues.",
     transactions: "No transactional producers.",
-    access: "Authorization is disabled.",
+    "access?tab=acls": "Authorization is disabled.",
     topics: "Create a topic to get started.",
   };
   for (const [path, sentence] of Object.entries(sentences)) {
@@ -50,7 +50,7 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
       `topics create --timeout 120 --replicas 1 ${Array.from({ length: 1000 }, (_, index) => `t${first + index}`).join(" ")}`,
     );
   await expect(page.getByText("1–50 of 10,000")).toBeVisible({ timeout: 90_000 });
-  await button(page, "Records").click();
+  await button(page, "Sort by Records").click();
   await cluster.logctl("produce t7777", "a\nb\n");
   await expect(rows(page, "Topics").first()).toContainText("t7777", { timeout: 90_000 });
   await button(page, "Next").click();
@@ -175,10 +175,14 @@ test("the queues of AMQP show their bindings and messages, which move to a share
     await post("exchanges/%2F/later/publish", { routing_key: "order.paid", payload: "order-17", payload_encoding: "string", properties });
 
   await page.goto("/exchanges");
-  await expect(page.getByRole("listitem")).toHaveText(["order.*Shop:Order"]);
+  await expect(rows(page, "Exchanges")).toHaveText([/later.*Shop:Order/]);
   await inspect(page, "exchanges-amqp");
   await page.getByRole("link", { name: "later" }).click();
+  await expect(page.getByRole("listitem")).toHaveText(["order.*Shop:Order"]);
   await expect(rows(page, "Pending messages")).toHaveCount(1);
+  await button(page, "Publish").click();
+  await submit(page, "Publish", { "Routing key": "order.sent", Headers: "x-delay=3600000" });
+  await expect(rows(page, "Pending messages")).toHaveCount(2);
   await page.getByRole("link", { name: "Shop:Order" }).click();
   await expect(row(page, "Bindings", "later")).toContainText("order.*");
   await expect(rows(page, "Messages")).toHaveText([/order-17/]);
@@ -233,7 +237,9 @@ test("an AMQP queue is helped past its poison message, which comes back after th
   await inspect(page, "poison-overview");
   await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
   await expect(row(page, "Queues", "invoices")).toContainText("Stuck");
+  await button(page, "AMQP connections").click();
   await expect(rows(page, "Connections")).toHaveText([/invoice-worker/]);
+  await button(page, "Queues").click();
   await inspect(page, "poison-queues");
   await page.getByRole("link", { name: "invoices" }).click();
   await expect(rows(page, "Messages")).toHaveText([/poison/, /last/]);
@@ -287,6 +293,63 @@ test("a subject shows its changes, and a record of its topic is decoded, edited 
   await button(page, "Edit a copy").click();
   await submit(page, "Send", { Value: '{"item":"rice"}' });
   await expect.poll(() => cluster.logctl("consume orders")).toContain('{"item":"rice","count":0}');
+});
+
+test("a schema is registered after its preview, and an incompatible version is not", async ({ page }) => {
+  cluster.startAlone(...quickGroups, "schema.registry.listener=127.0.0.1:0");
+  await cluster.waitFor(/The console listens/);
+  const preview = async (fields: Record<string, string>) => {
+    await fill(dialog(page), fields);
+    await button(page, "Preview").click();
+  };
+  await page.goto("/schemas");
+  await button(page, "Register schema").click();
+  await preview({ Subject: "orders-value", Schema: '"int"', References: "item=items" });
+  await expect(dialog(page).getByRole("alert")).toContainText("NAME=SUBJECT:VERSION");
+  await preview({ References: "" });
+  await submit(page, "Register");
+  await button(page, "Register version").click();
+  await preview({ Schema: '"string"' });
+  await inspect(page, "schema-conflict");
+  await expect(button(page, "Register")).toBeDisabled();
+  await preview({ Schema: '"long"' });
+  await submit(page, "Register");
+  await expect(page.locator("ins")).toContainText("long");
+});
+
+test("a deleted topic is restored, gets more partitions, and its group is deleted", async ({ page }) => {
+  cluster.startAlone(...quickGroups);
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create orders");
+  await cluster.logctl("produce orders", "a\nb\n");
+  await cluster.logctl("offsets commit billing --offset orders:0=1 --execute");
+  await cluster.logctl(`backup start ${mkdtempSync(`${cluster.directory}/backup-`)}`);
+  await cluster.logctl("backup now");
+  await cluster.logctl("topics delete orders --execute");
+  await cluster.logctl("backup now");
+  await page.goto("/");
+  await button(row(page, "Deleted topics", "orders"), "Restore").click();
+  await button(page, "Preview").click();
+  await expect(rows(page, "Preview")).toHaveText([/orders.*2 records.*1 group/]);
+  await inspect(page, "restore");
+  await submit(page, "Restore");
+  expect(await cluster.logctl("consume orders")).toBe("a\nb\n");
+  await button(page, "Resume retention").click();
+  await confirm(page, "Resume", "orders");
+  await expect(button(page, "Resume retention")).toBeHidden();
+
+  await page.goto("/topics/orders?tab=partitions");
+  await button(page, "Add partitions").click();
+  await fill(dialog(page), { "Total partitions": "3" });
+  await expect(dialog(page)).toContainText("Partitions cannot be removed");
+  await confirm(page, "Add partitions", "orders");
+  await expect(rows(page, "Partitions")).toHaveCount(3);
+
+  await page.goto("/group?name=billing");
+  await button(page, "Delete").click();
+  await expect(row(page, "Preview", "orders-0")).toBeVisible();
+  await confirm(page, "Delete group", "billing");
+  await expect(page.getByText("No groups.")).toBeVisible();
 });
 
 test("a running group is helped past its poison record, which is then retried alone", async ({ page }) => {

@@ -204,8 +204,8 @@ test("an exchange is drawn, and a pending message is cancelled", async ({ page }
   for (const id of ["reminder-17", "reminder-18"])
     await cluster.logctl(`produce events --key ${id} --header x-delay-ms=3600000 --header x-message-id=${id}`, "pay\n");
   await open(page, "/exchanges");
-  await expect(page.getByRole("listitem")).toHaveText(["order.#orders", "order.*.paidpayments"]);
   await page.getByRole("link", { name: "events" }).click();
+  await expect(page.getByRole("listitem")).toHaveText(["order.#orders", "order.*.paidpayments"]);
   await expect(rows(page, "Pending messages")).toHaveCount(2);
   await inspect(page, "exchange");
   await button(row(page, "Pending messages", "reminder-17"), "Cancel").click();
@@ -247,6 +247,7 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
   for (const path of ["users", "acls", "quotas", "topics/orders", "topics/orders/records/0/0", "group?name=billing"])
     expect((await guest.request.get(`/api/${path}`)).status(), path).toBe(403);
 
+  await button(page, "ACLs").click();
   await button(page, "Add ACL").click();
   await submit(page, "Add", { User: "guest", Name: "orders" });
   await guest.goto("/topics");
@@ -254,11 +255,13 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
   await guest.getByRole("link", { name: "orders" }).click();
   await expect(rows(guest, "Messages").first()).toBeVisible();
   await button(guest, "Delete").click();
-  await fill(guest, { "Type orders to confirm": "orders" });
-  await button(guest, "Delete topic").click();
-  await expect(dialog(guest).getByRole("alert")).toContainText("AUTHORIZATION");
+  await expect(dialog(guest)).toContainText("requires DELETE permission on the topic orders");
+  expect(cluster.log).not.toContain("denied delete");
+  const { id } = (await read("topics/orders")).data;
+  expect((await guest.request.delete("/api/topics/orders", { params: { id }, headers: asScript })).status()).toBe(403);
   await cluster.waitFor(/User:guest at \S+ is denied delete on topic\/orders/);
 
+  await button(page, "Quotas").click();
   await button(page, "Set quota").click();
   await submit(page, "Save", { User: "guest", "Limit per broker": "1000000" });
   await expect(rows(page, "Quotas")).toContainText("1,000,000");
@@ -267,11 +270,13 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
   await submit(page, "Remove");
   await expect(page.getByText("No quotas.")).toBeVisible();
 
+  await button(page, "ACLs").click();
   await button(page, "Add ACL").click();
   await submit(page, "Add", { User: "guest", Name: "payments", Host: "10.0.0.7" });
   await expect.poll(async () => (await read("topics")).text).toContain("ACLs restrict guest by host");
   await button(row(page, "ACLs", "payments"), "Delete").click();
   await confirm(page, "Delete ACL", "User:guest");
+  await button(page, "Users").click();
   await button(row(page, "Users", "guest"), "Delete").click();
   await confirm(page, "Delete user", "guest");
   await expect(button(guest, "Log in")).toBeVisible({ timeout: 90_000 });

@@ -17,9 +17,11 @@ import { useParameter } from "./address";
 import { type Schemas, api } from "./api";
 import { readZone, storeZone } from "./format";
 import { Access } from "./pages/Access";
+import { useAmqpKinds } from "./pages/AmqpResources";
 import { Broker } from "./pages/Broker";
 import { DeadLetters } from "./pages/DeadLetters";
-import { Exchange, Exchanges } from "./pages/Exchanges";
+import { AmqpExchange, TopicExchange } from "./pages/Exchange";
+import { Exchanges } from "./pages/Exchanges";
 import { Group } from "./pages/Group";
 import { Groups } from "./pages/Groups";
 import { Login, readSession } from "./pages/Login";
@@ -31,7 +33,7 @@ import { Subject, Subjects } from "./pages/Subjects";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
 import { Transactions } from "./pages/Transactions";
-import { VirtualHosts, useAmqpKinds } from "./pages/VirtualHosts";
+import { VirtualHosts } from "./pages/VirtualHosts";
 import { Toast } from "./parts/dialogs";
 import { Badge, Failure, Page } from "./parts/layout";
 import { Toggles } from "./parts/inputs";
@@ -61,7 +63,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
   const hasAmqp = !!useAmqpKinds().data?.data?.length;
   const main = useRef<HTMLElement>(null);
   const [zone, setZone] = useState<string>(readZone);
-  const section = ["/group", "/queue", "/schema"].includes(path)
+  const section = ["/group", "/queue", "/exchange", "/schema"].includes(path)
     ? `${path}s`
     : path.startsWith("/brokers/")
       ? "/"
@@ -127,7 +129,8 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/queue" component={Queue} />
           <Route path="/dead-letters" component={DeadLetters} />
           <Route path="/exchanges" component={Exchanges} />
-          <Route path="/exchanges/:name">{({ name }) => <Exchange name={name} />}</Route>
+          <Route path="/exchanges/:name">{({ name }) => <TopicExchange name={name} />}</Route>
+          <Route path="/exchange" component={AmqpExchange} />
           <Route path="/vhosts" component={VirtualHosts} />
           <Route path="/schemas" component={Subjects} />
           <Route path="/schema">

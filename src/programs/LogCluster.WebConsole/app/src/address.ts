@@ -24,3 +24,4 @@ export const recordPath = (topic: string, at: { partition: number; offset: numbe
 /** A share group has the empty virtual host. */
 export const queuePath = ({ name, vhost }: { name: string; vhost: string }) =>
   `/queue?${new URLSearchParams({ name, ...(vhost && { vhost }) })}`;
+export const amqpExchangePath = ({ name, vhost }: { name: string; vhost: string }) => `/exchange?${new URLSearchParams({ name, vhost })}`;

@@ -37,8 +37,8 @@ export async function bodyOf<T>(reply: Reply<T>): Promise<T> {
 }
 
 /** Reads again every few seconds while the tab is visible, and shows the former result meanwhile. */
-export function useLive<T>(queryKey: unknown[], read: () => Reply<T>, intervalMs = refreshMs) {
-  return useQuery({ queryKey, queryFn: () => bodyOf(read()), refetchInterval: intervalMs, placeholderData: keepPreviousData });
+export function useLive<T>(queryKey: unknown[], read: () => Reply<T>, intervalMs = refreshMs, enabled = true) {
+  return useQuery({ queryKey, enabled, queryFn: () => bodyOf(read()), refetchInterval: intervalMs, placeholderData: keepPreviousData });
 }
 
 /** Reads once, and again after each change: for previews, and for calls that scan a topic. Only an interval makes it poll. */

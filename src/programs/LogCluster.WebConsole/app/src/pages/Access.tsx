@@ -1,11 +1,14 @@
 import { useState } from "react";
+import { useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { asCount, asWords } from "../format";
+import { onCluster } from "../permissions";
+import { AmqpResources, isAboutUsers, tabsOf, useAmqpKinds } from "./AmqpResources";
+import { Users } from "./Users";
 import { Table } from "../parts/Table";
 import { Change, Opener } from "../parts/dialogs";
-import { Field, type Fields, Filter, Select, useMatcher } from "../parts/inputs";
-import { Badge, Card, Live, Notice, Page } from "../parts/layout";
-import { Planned } from "../parts/plans";
+import { Field, type Fields, Select, Tabs } from "../parts/inputs";
+import { Badge, Live, Notice, Page } from "../parts/layout";
 
 type Acl = Schemas["Acl"];
 
@@ -38,83 +41,31 @@ const ruleOf = ({ permission, operation, type, name, pattern, host }: Acl) =>
   `${permission} ${operation} on ${type} ${name}${pattern === "Prefixed" ? "*" : ""} from ${host === "*" ? "any host" : host}`;
 
 export function Access() {
+  const tab = useParameter("tab", "users");
+  const kinds = useAmqpKinds().data?.data?.filter((kind) => isAboutUsers(kind) && kind.id !== "users") ?? [];
+  const shown = kinds.find((kind) => kind.id === tab);
   return (
-    <Page title="Access" actions={<Filter label="Search for a user" />}>
-      <Users />
-      <Acls />
-      <Quotas />
+    <Page title="Access">
+      <Tabs label="Access views" options={{ users: "Users", ...tabsOf(kinds), acls: "ACLs", quotas: "Quotas" }} value={tab} />
+      <div className="card">
+        {tab === "users" && <Users />}
+        {shown && <AmqpResources key={tab} kind={shown} />}
+        {tab === "acls" && <Acls />}
+        {tab === "quotas" && <Quotas />}
+      </div>
     </Page>
   );
 }
 
-function Users() {
-  const matches = useMatcher();
-  const query = useLive(["users"], () => api.GET("/api/users"));
-  const actionsOf = ({ name }: Schemas["UserRow"]) => (
-    <>
-      <SetPassword label="Set password" user={name} />
-      <Opener label="Delete" title={`Delete ${name}`} kind="danger">
-        <Planned
-          verb="Delete user"
-          confirm={name}
-          inputs={[name]}
-          plan={(signal) => api.GET("/api/users/deletion", { params: { query: { name } }, signal })}
-          apply={() => api.DELETE("/api/users", { params: { query: { name } } })}
-        />
-      </Opener>
-    </>
-  );
-  return (
-    <Card title="Users" actions={<SetPassword label="Add user" />}>
-      <Live query={query}>
-        {(users) => (
-          <Table
-            label="Users"
-            rows={users.filter((user) => matches(user.name))}
-            keyOf={(user) => user.name}
-            empty="No SCRAM users."
-            columns={[
-              ["Name", (user) => <b>{user.name}</b>],
-              ["Mechanisms", (user) => user.mechanisms.join(", ")],
-              ["Change", actionsOf, "action"],
-            ]}
-          />
-        )}
-      </Live>
-    </Card>
-  );
-}
-
-function SetPassword({ label, user }: { label: string; user?: string }) {
-  const params = { query: { isNew: user === undefined } };
-  return (
-    <Opener label={label}>
-      <Change
-        verb="Save"
-        preview={(field) => ({ subject: `User ${field("user")}`, now: user ? "the old password" : null, after: "this password" })}
-        send={(field) => api.POST("/api/users", { params, body: { user: field("user"), password: field("password") } })}
-      >
-        <Field label="Name" name="user" defaultValue={user} readOnly={user !== undefined} required />
-        <Field label="Password" name="password" type="password" autoComplete="new-password" required />
-      </Change>
-    </Opener>
-  );
-}
-
 function Acls() {
-  const matches = useMatcher();
   const query = useLive(["acls"], () => api.GET("/api/acls"));
   // A query without data forgets its error during each refresh, so the page remembers this one.
   const [isOff, setOff] = useState(false);
   if (!isOff && query.error?.message.includes("SECURITY_DISABLED")) setOff(true);
   if (isOff && !query.data)
-    return (
-      <Card title="ACLs">
-        <p className="empty">Authorization is disabled. To enable ACLs, set authorizer.class.name on the nodes.</p>
-      </Card>
-    );
+    return <p className="empty">Authorization is disabled. To enable ACLs, set authorizer.class.name on the nodes.</p>;
   const deletion = (acl: Acl) => (
-    <Opener label="Delete" title="Delete an ACL" kind="danger">
+    <Opener label="Delete" title="Delete an ACL" kind="danger" requires={[onCluster("Alter")]}>
       <Change
         verb="Delete ACL"
         preview={() => ({ subject: `ACL of ${acl.principal}`, now: ruleOf(acl), after: null })}
@@ -126,33 +77,30 @@ function Acls() {
     </Opener>
   );
   return (
-    <Card
-      title="ACLs"
-      actions={
-        <Opener label="Add ACL">
-          <AddAcl />
-        </Opener>
-      }
-    >
-      <Live query={query}>
-        {(acls) => (
-          <Table
-            label="ACLs"
-            rows={acls.filter((acl) => matches(acl.principal))}
-            keyOf={(acl) => JSON.stringify(acl)}
-            empty="No ACLs."
-            columns={[
-              ["Principal", (acl) => <b>{acl.principal}</b>],
-              ["Permission", (acl) => <Badge tone={acl.permission === "Allow" ? "good" : "bad"}>{acl.permission}</Badge>],
-              ["Operation", (acl) => asWords(acl.operation)],
-              ["Resource", (acl) => acl.resources, "code"],
-              ["Host", (acl) => acl.host],
-              ["Change", deletion, "action"],
-            ]}
-          />
-        )}
-      </Live>
-    </Card>
+    <Live query={query}>
+      {(acls) => (
+        <Table
+          label="ACLs"
+          search="Search ACLs"
+          actions={
+            <Opener label="Add ACL" kind="primary" requires={[onCluster("Alter")]}>
+              <AddAcl />
+            </Opener>
+          }
+          rows={acls}
+          keyOf={(acl) => JSON.stringify(acl)}
+          empty="No ACLs."
+          columns={[
+            ["Principal", (acl) => <b>{acl.principal}</b>],
+            ["Permission", (acl) => <Badge tone={acl.permission === "Allow" ? "good" : "bad"}>{acl.permission}</Badge>],
+            ["Operation", (acl) => asWords(acl.operation)],
+            ["Resource", (acl) => acl.resources, "code"],
+            ["Host", (acl) => acl.host],
+            ["Change", deletion, "action"],
+          ]}
+        />
+      )}
+    </Live>
   );
 }
 
@@ -187,11 +135,10 @@ export function AddAcl() {
 }
 
 function Quotas() {
-  const matches = useMatcher();
   const query = useLive(["quotas"], () => api.GET("/api/quotas"));
   const shown = (name: string | null) => (name === "" ? "*" : name);
   const removal = (quota: Schemas["QuotaRow"]) => (
-    <Opener label="Remove" title="Remove a quota">
+    <Opener label="Remove" title="Remove a quota" requires={[onCluster("AlterConfigs")]}>
       <Change
         verb="Remove"
         preview={() => ({ subject: quotaKeys[quota.key] ?? quota.key, now: asCount(quota.rate), after: null })}
@@ -202,26 +149,26 @@ function Quotas() {
     </Opener>
   );
   return (
-    <Card title="Quotas" actions={<SetQuota quotas={query.data?.data ?? []} />}>
-      <Live query={query}>
-        {(quotas) => (
-          <Table
-            label="Quotas"
-            rows={quotas.filter((quota) => matches(quota.user ?? ""))}
-            keyOf={(quota) => JSON.stringify(quota)}
-            empty="No quotas."
-            columns={[
-              ["User", (quota) => <b>{shown(quota.user)}</b>],
-              ["Client id", (quota) => shown(quota.clientId)],
-              ["Address", (quota) => shown(quota.ip)],
-              ["Quota", (quota) => quotaKeys[quota.key] ?? quota.key],
-              ["Limit", (quota) => asCount(quota.rate), "number"],
-              ["Change", removal, "action"],
-            ]}
-          />
-        )}
-      </Live>
-    </Card>
+    <Live query={query}>
+      {(quotas) => (
+        <Table
+          label="Quotas"
+          search="Search quotas"
+          actions={<SetQuota quotas={quotas} />}
+          rows={quotas}
+          keyOf={(quota) => JSON.stringify(quota)}
+          empty="No quotas."
+          columns={[
+            ["User", (quota) => <b>{shown(quota.user)}</b>],
+            ["Client id", (quota) => shown(quota.clientId)],
+            ["Address", (quota) => shown(quota.ip)],
+            ["Quota", (quota) => quotaKeys[quota.key] ?? quota.key],
+            ["Limit", (quota) => quota.rate, asCount],
+            ["Change", removal, "action"],
+          ]}
+        />
+      )}
+    </Live>
   );
 }
 
@@ -240,7 +187,7 @@ function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
     after: asCount(rate),
   });
   return (
-    <Opener label="Set quota">
+    <Opener label="Set quota" kind="primary" requires={[onCluster("AlterConfigs")]}>
       <Change
         verb="Save"
         preview={(field) => differenceOf(quotaOf(field))}

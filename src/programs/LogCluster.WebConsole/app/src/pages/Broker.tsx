@@ -1,18 +1,21 @@
 import { Link } from "wouter";
-import { setParameters, topicPath, useParameter } from "../address";
+import { topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { asCount, asSize } from "../format";
 import { BrokerState, DiskUse, Traffic } from "./Overview";
 import { Remedies } from "./Remedies";
 import { BrokerSettings } from "./Settings";
 import { Table } from "../parts/Table";
-import { Toggles } from "../parts/inputs";
+import { Filter, Tabs } from "../parts/inputs";
 import { Badge, Figures, Live, Notice, Page } from "../parts/layout";
 
 export function Broker({ broker }: { broker: number }) {
   const tab = useParameter("tab", "replicas");
+  const search = useParameter("search");
   const nodes = useLive(["nodes"], () => api.GET("/api/nodes")).data?.data;
-  const query = useLive(["broker", broker], () => api.GET("/api/brokers/{broker}", { params: { path: { broker } } }));
+  const query = useLive(["broker", broker, search], () =>
+    api.GET("/api/brokers/{broker}", { params: { path: { broker }, query: { search } } }),
+  );
   const points = useLive(["broker traffic", broker], () => api.GET("/api/traffic", { params: { query: { broker } } })).data?.data;
   const own = nodes?.brokers.find(({ id }) => id === broker);
   const voter = nodes?.voters.find(({ id }) => id === broker);
@@ -44,12 +47,7 @@ export function Broker({ broker }: { broker: number }) {
               }}
             />
             {!!points?.length && <Traffic points={points} />}
-            <Toggles
-              label="Broker views"
-              options={{ replicas: "Replicas", disks: "Disks", settings: "Settings" }}
-              value={tab}
-              onChange={(value) => setParameters({ tab: value, search: "" })}
-            />
+            <Tabs label="Broker views" options={{ replicas: "Replicas", disks: "Disks", settings: "Settings" }} value={tab} />
             <div className="card">
               {tab === "replicas" && <Replicas {...details} />}
               {tab === "disks" && <Disks disks={own?.disks ?? []} />}
@@ -62,13 +60,19 @@ export function Broker({ broker }: { broker: number }) {
   );
 }
 
+const listedMax = 1000;
+
 function Replicas({ replicas, replicaCount }: Schemas["BrokerDetails"]) {
   return (
     <>
+      <div className="toolbar">
+        <Filter label="Search replicas" />
+      </div>
       <Table
         label="Replicas"
+        hasOwnSearch
         rows={replicas}
-        empty="This broker has no replicas."
+        empty={replicaCount > 0 ? "No replica matches." : "This broker has no replicas."}
         keyOf={(row) => `${row.topic}-${row.partition}`}
         columns={[
           ["Partition", (row) => <Link href={`${topicPath(row.topic)}?tab=partitions`}>{`${row.topic}-${row.partition}`}</Link>, "prose"],
@@ -84,7 +88,7 @@ function Replicas({ replicas, replicaCount }: Schemas["BrokerDetails"]) {
               ),
           ],
           ["Brokers", (row) => row.brokers.join(", ")],
-          ["Size", (row) => asSize(row.bytes), "number"],
+          ["Size", (row) => row.bytes, asSize],
           [
             "Move",
             ({ topic, partition, brokers }) => (
@@ -94,7 +98,9 @@ function Replicas({ replicas, replicaCount }: Schemas["BrokerDetails"]) {
           ],
         ]}
       />
-      {replicaCount > replicas.length && <p className="footer">The list omits the smallest replicas.</p>}
+      {replicas.length === listedMax && replicaCount > listedMax && (
+        <p className="footer">The list omits the smallest replicas. Search to find them.</p>
+      )}
     </>
   );
 }
@@ -107,10 +113,10 @@ function Disks({ disks }: { disks: Schemas["DiskRow"][] }) {
       empty="The broker does not report its disks now."
       columns={[
         ["Log directory", (disk) => disk.path, "code"],
-        ["Replicas", (disk) => asCount(disk.replicas), "number"],
-        ["Logs", (disk) => asSize(disk.logBytes), "number"],
-        ["Free", (disk) => asSize(disk.freeBytes), "number"],
-        ["Disk used", (disk) => <DiskUse {...disk} />],
+        ["Replicas", (disk) => disk.replicas, asCount],
+        ["Logs", (disk) => disk.logBytes, asSize],
+        ["Free", (disk) => disk.freeBytes, asSize],
+        ["Disk used", (disk) => <DiskUse {...disk} />, undefined, (disk) => disk.usedPercent],
       ]}
     />
   );

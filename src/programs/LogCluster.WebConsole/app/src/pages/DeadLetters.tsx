@@ -4,8 +4,10 @@ import { groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
+import { onTopic } from "../permissions";
 import { TopicLink, useQueueNames } from "./queueNames";
-import { type Column, Table } from "../parts/Table";
+import { Table } from "../parts/Table";
+import { type Column } from "../parts/columns";
 import { Opener } from "../parts/dialogs";
 import { Field, Select } from "../parts/inputs";
 import { Live, Loaded, Page } from "../parts/layout";
@@ -16,8 +18,8 @@ type Selection = { origin?: string; group?: string; reason?: string; partition?:
 
 export const letterColumns: Column<Row>[] = [
   ["Reason", (row) => <b>{visible(row.reason ?? "Unknown")}</b>, "prose"],
-  ["Waiting", (row) => asCount(row.waiting), "number"],
-  ["Origin", (row) => row.origin && <TopicLink topic={row.origin} />],
+  ["Waiting", (row) => row.waiting, asCount],
+  ["Origin", (row) => row.origin && <TopicLink topic={row.origin} />, undefined, (row) => row.origin],
   ["Group", (row) => row.group && <Link href={groupPath(row.group)}>{visible(row.group)}</Link>],
 ];
 
@@ -70,13 +72,13 @@ function Reasons({ topic }: { topic: string }) {
           keyOf={(row) => JSON.stringify([row.origin, row.group, row.reason])}
           columns={[
             ...letterColumns,
-            ["Redriven", (row) => asCount(row.redriven), "number"],
+            ["Redriven", (row) => row.redriven, asCount],
             ["Last", (row) => asTime(row.lastMs)],
             [
               "Redrive",
               (row) =>
                 row.waiting > 0 && (
-                  <Opener label="Redrive">
+                  <Opener label="Redrive" requires={[onTopic("Write")]}>
                     <Redrive
                       topic={topic}
                       selection={{ origin: row.origin ?? undefined, group: row.group ?? undefined, reason: row.reason ?? undefined }}

@@ -2,14 +2,15 @@ import { Link } from "wouter";
 import { queuePath, topicPath } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asRate, asTime, asStatus, withTimes } from "../format";
+import { asCount, asDuration, asRate, asStatus, asTime, withTimes } from "../format";
 import { GroupActions } from "./GroupActions";
 import { kindOf } from "./Groups";
 import { toneOf } from "./Queues";
 import { Remedies } from "./Remedies";
 import { useQueueNames } from "./queueNames";
 import { Chart, useSamples } from "../parts/Chart";
-import { type Column, Table } from "../parts/Table";
+import { Table } from "../parts/Table";
+import { type Column } from "../parts/columns";
 import { Badge, Card, Live, Loaded, Notice, Page } from "../parts/layout";
 
 type Row = Schemas["LagRow"];
@@ -23,16 +24,16 @@ const lagColumns: Column<Row>[] = [
       >{`${row.topic}-${row.partition}`}</Link>
     ),
   ],
-  ["Lag", (row) => asCount(row.lag), "number"],
-  ["Behind by", (row) => asDuration(row.lagSeconds), "number"],
-  ["Committed", (row) => asCount(row.committed), "number"],
-  ["End", (row) => asCount(row.endOffset), "number"],
+  ["Lag", (row) => row.lag, asCount],
+  ["Behind by", (row) => row.lagSeconds, asDuration],
+  ["Committed", (row) => row.committed, asCount],
+  ["End", (row) => row.endOffset, asCount],
 ];
 const queueColumns: Column<Row>[] = [
   ...lagColumns,
-  ["Acquired", (row) => asCount(row.acquired), "number"],
-  ["Waiting", (row) => asCount(row.waiting), "number"],
-  ["Dead", (row) => asCount(row.dead), "number"],
+  ["Acquired", (row) => row.acquired, asCount],
+  ["Waiting", (row) => row.waiting, asCount],
+  ["Dead", (row) => row.dead, asCount],
 ];
 
 export function Group({ name }: { name: string }) {

@@ -1,6 +1,7 @@
 import { useState } from "react";
 import { type Schemas, api, useOnce } from "../api";
 import { positionOf } from "../format";
+import { onGroup, onTopic } from "../permissions";
 import { FanOut } from "./FanOut";
 import { Excerpt } from "./RecordDialog";
 import { Opener } from "../parts/dialogs";
@@ -14,16 +15,16 @@ export function GroupActions({ details: { group, isHeld } }: { details: Schemas[
   return (
     <>
       {isHeld !== null && (
-        <Opener key={verb} label={verb} title={`${verb} ${name}`}>
+        <Opener key={verb} label={verb} title={`${verb} ${name}`} requires={[onGroup("AlterConfigs", name)]}>
           <Hold name={name} isHeld={isHeld} />
         </Opener>
       )}
       {isHeld !== null && group.type !== "share" && (
-        <Opener label="Fan out" title="Fan out the backlog">
+        <Opener label="Fan out" title="Fan out the backlog" requires={[onGroup("AlterConfigs", name), onTopic("Create")]}>
           <FanOut {...group} />
         </Opener>
       )}
-      <Opener label="Undo" title="Undo the last reset">
+      <Opener label="Undo" title="Undo the last reset" requires={[onGroup("Read", name)]}>
         <Planned
           verb="Undo"
           confirm={name}
@@ -33,9 +34,24 @@ export function GroupActions({ details: { group, isHeld } }: { details: Schemas[
           show={showMoves}
         />
       </Opener>
-      <Opener label="Reset offsets" kind="primary">
+      <Opener label="Reset offsets" kind="primary" requires={[onGroup("Read", name)]}>
         <Reset {...group} />
       </Opener>
+      {group.type !== "share" && (
+        <Opener label="Delete" title={`Delete ${name}`} kind="danger" requires={[onGroup("Delete", name)]}>
+          <Planned
+            verb="Delete group"
+            confirm={name}
+            next="/groups"
+            inputs={[name]}
+            plan={(signal) => api.GET("/api/group/deletion", { params, signal })}
+            apply={() => api.DELETE("/api/group", { params })}
+            show={(preview) => preview.moves.length > 0 && showMoves(preview)}
+          >
+            <p>This deletes the group and its committed offsets. A consumer that joins later starts at its auto.offset.reset position.</p>
+          </Planned>
+        </Opener>
+      )}
     </>
   );
 }

@@ -6,7 +6,6 @@ import { asCount, asDuration, asStatus } from "../format";
 import { toneOf } from "./Queues";
 import { useQueueNames } from "./queueNames";
 import { Table } from "../parts/Table";
-import { Filter, useMatcher } from "../parts/inputs";
 import { Badge, Live, Page } from "../parts/layout";
 
 export const kindOf = (group: Schemas["GroupRow"]) => (group.type === "share" ? "queue" : group.type);
@@ -23,7 +22,6 @@ export function Groups() {
 
 /** The page of a topic also lists the queues that read it. */
 export function GroupList({ topic }: { topic?: string }) {
-  const matches = useMatcher();
   const query = useLive(["groups"], () => api.GET("/api/groups"));
   const { ofGroup } = useQueueNames();
   const linkTo = ({ name, type }: Schemas["GroupRow"]) => {
@@ -31,29 +29,25 @@ export function GroupList({ topic }: { topic?: string }) {
     return <Link href={type === "share" ? queuePath(queue) : groupPath(name)}>{visible(queue.name)}</Link>;
   };
   return (
-    <>
-      <div className="toolbar">
-        <Filter label="Search groups" />
-      </div>
-      <Live query={query}>
-        {(groups) => (
-          <Table
-            label="Groups"
-            keyOf={(group) => group.name}
-            empty={query.data?.missing ? "No groups on the brokers that respond." : "No groups. A group appears when a consumer joins it."}
-            rows={groups.filter((group) => matches(group.name) && (topic ? group.topics.includes(topic) : group.type !== "share"))}
-            columns={[
-              ["Name", linkTo, "prose"],
-              ["Status", (group) => <Badge tone={toneOf(group)}>{asStatus(group.condition)}</Badge>],
-              ["Lag", (group) => asCount(group.lag), "number"],
-              ["Behind by", (group) => asDuration(group.lagSeconds), "number"],
-              ["Members", (group) => (ofGroup(group.name) ? "–" : group.members), "number"],
-              ["Kind", (group) => kindOf(group)],
-              ["Topics", (group) => group.topics.join(", "), "prose"],
-            ]}
-          />
-        )}
-      </Live>
-    </>
+    <Live query={query}>
+      {(groups) => (
+        <Table
+          label="Groups"
+          search="Search groups"
+          keyOf={(group) => group.name}
+          empty={query.data?.missing ? "No groups on the brokers that respond." : "No groups. A group appears when a consumer joins it."}
+          rows={groups.filter((group) => (topic ? group.topics.includes(topic) : group.type !== "share"))}
+          columns={[
+            ["Name", linkTo, "prose"],
+            ["Status", (group) => <Badge tone={toneOf(group)}>{asStatus(group.condition)}</Badge>],
+            ["Lag", (group) => group.lag, asCount],
+            ["Behind by", (group) => group.lagSeconds, asDuration],
+            ["Members", (group) => (ofGroup(group.name) ? "–" : group.members), "number"],
+            ["Kind", (group) => kindOf(group)],
+            ["Topics", (group) => group.topics.join(", "), "prose"],
+          ]}
+        />
+      )}
+    </Live>
   );
 }

@@ -2,7 +2,9 @@ import { PauseIcon, PlayIcon } from "lucide-react";
 import { useState } from "react";
 import { setParameters, topicPath, useParameter } from "../address";
 import { type Schemas } from "../api";
+import { textOf } from "../bytes";
 import { asSize, asTime, plural, positionOf } from "../format";
+import { onTopic } from "../permissions";
 import { Excerpt, RecordDialog } from "./RecordDialog";
 import { useRecords } from "./useRecords";
 import { Table } from "../parts/Table";
@@ -88,12 +90,13 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
             </button>
           </>
         )}
-        <Opener label="Export" title={`Export from ${topic}`} onlyReads>
+        <Opener label="Export" title={`Export from ${topic}`} onlyReads requires={[onTopic("Read", topic)]}>
           <Export topic={topic} query={query} />
         </Opener>
       </div>
       <Table
         label="Messages"
+        hasOwnSearch
         rows={rows}
         keyOf={addressOf}
         empty={isReading ? "Reading…" : error ? "" : query.text ? "No match. The search is case-sensitive." : "No records."}
@@ -107,9 +110,19 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
             ),
           ],
           ["Time", (record) => asTime(record.timestampMs)],
-          ["Key", (record) => <Excerpt base64={record.keyContent?.json ?? record.key} />, "code"],
-          ["Value", (record) => <Excerpt base64={record.valueContent?.json ?? record.value} />, "code"],
-          ["Size", (record) => asSize(record.sizeBytes), "number"],
+          [
+            "Key",
+            (record) => <Excerpt base64={record.keyContent?.json ?? record.key} />,
+            "code",
+            (record) => textOf(record.keyContent?.json ?? record.key),
+          ],
+          [
+            "Value",
+            (record) => <Excerpt base64={record.valueContent?.json ?? record.value} />,
+            "code",
+            (record) => textOf(record.valueContent?.json ?? record.value),
+          ],
+          ["Size", (record) => record.sizeBytes, asSize],
         ]}
       />
     </>

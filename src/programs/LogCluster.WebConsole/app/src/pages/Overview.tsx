@@ -3,13 +3,14 @@ import { Link } from "wouter";
 import { brokerPath, queuePath, setParameters, useParameter } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, withTimes } from "../format";
+import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, sumOf, withTimes } from "../format";
+import { BackupTopics, useBackup } from "./Backup";
 import { Remedies } from "./Remedies";
 import { useQueueNames } from "./queueNames";
 import { Chart, useSamples } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Toggles } from "../parts/inputs";
-import { Badge, Card, Live, Loaded, Notice, Page, Share, type Tone } from "../parts/layout";
+import { Badge, Card, Figures, Live, Loaded, Notice, Page, Share, type Tone } from "../parts/layout";
 
 const areasWithPages = ["groups", "queues", "exchanges", "transactions"];
 
@@ -32,6 +33,7 @@ export function Overview() {
     >
       <Loaded query={health}>{(view) => <Summary checks={view.data!} />}</Loaded>
       <WaitingLetters />
+      <QueueTotals />
       <Live query={traffic}>{(points) => (points.length > 0 ? <Traffic points={points} /> : <ObservedTraffic />)}</Live>
       <Card title="Brokers">
         <Live query={nodes}>{({ brokers }) => <Brokers brokers={brokers} />}</Live>
@@ -110,10 +112,32 @@ function WaitingLetters() {
   );
 }
 
-const deletedTopicsMax = 10;
+function QueueTotals() {
+  const query = useLive(["queue summary"], () => api.GET("/api/queue-summary"));
+  const known = query.data?.data;
+  if (!known || known.queues + known.connections === 0) return null;
+  return (
+    <Live query={query}>
+      {({ queues, unavailable, ready, unacknowledged, consumers, connections }) => (
+        <>
+          {unavailable > 0 && <Notice tone="warn">These totals omit the messages of {plural(unavailable, "unavailable queue")}.</Notice>}
+          <Figures
+            of={{
+              Queues: <Link href="/queues">{asCount(queues)}</Link>,
+              Ready: <Link href="/queues?sort=-ready">{asCount(ready)}</Link>,
+              Unacked: <Link href="/queues?sort=-unacked">{asCount(unacknowledged)}</Link>,
+              Consumers: <Link href="/queues?sort=-consumers">{asCount(consumers)}</Link>,
+              "AMQP connections": <Link href="/queues?tab=connections">{asCount(connections)}</Link>,
+            }}
+          />
+        </>
+      )}
+    </Live>
+  );
+}
 
 function Backup() {
-  const backup = useLive(["backup"], () => api.GET("/api/backup"), slowRefreshMs).data?.data;
+  const backup = useBackup();
   return (
     backup &&
     backup.state !== "unknown" && (
@@ -121,12 +145,7 @@ function Backup() {
         <p>
           <Badge tone={backup.state === "on" ? "good" : "warn"}>{backup.state}</Badge> <WithCommand text={backup.text} />
         </p>
-        {backup.deleted.slice(0, deletedTopicsMax).map(({ id, name, ageSeconds, bytes }) => (
-          <p key={id}>
-            {name} ({asSize(bytes)}) was deleted, and can be restored as it was {asDuration(ageSeconds)} ago:{" "}
-            <code>logctl restore topic {name}</code>
-          </p>
-        ))}
+        <BackupTopics {...backup} />
       </Card>
     )
   );
@@ -178,19 +197,26 @@ function Brokers({ brokers }: { brokers: Schemas["BrokerRow"][] }) {
       rows={brokers}
       columns={[
         ["Broker", (broker) => <Link href={brokerPath(broker.id)}>Broker {broker.id}</Link>],
-        ["State", (broker) => <BrokerState {...broker} />],
+        ["State", (broker) => <BrokerState {...broker} />, undefined, stateOf],
         ["Address", ({ address, rack }) => (rack ? `${address} in ${rack}` : address)],
-        ["Replicas", eachDisk((disk) => asCount(disk.replicas)), "number"],
-        ["Logs", eachDisk((disk) => asSize(disk.logBytes)), "number"],
-        ["Free", eachDisk((disk) => asSize(disk.freeBytes)), "number"],
-        ["Disk used", eachDisk((disk) => <DiskUse {...disk} />)],
+        ["Replicas", eachDisk((disk) => asCount(disk.replicas)), "number", ({ disks }) => sumOf(disks, (disk) => disk.replicas)],
+        ["Logs", eachDisk((disk) => asSize(disk.logBytes)), "number", ({ disks }) => sumOf(disks, (disk) => disk.logBytes)],
+        ["Free", eachDisk((disk) => asSize(disk.freeBytes)), "number", ({ disks }) => sumOf(disks, (disk) => disk.freeBytes)],
+        [
+          "Disk used",
+          eachDisk((disk) => <DiskUse {...disk} />),
+          undefined,
+          ({ disks }) => Math.max(0, ...disks.map((disk) => disk.usedPercent ?? 0)),
+        ],
       ]}
     />
   );
 }
 
-export function BrokerState({ responds, isFenced }: Schemas["BrokerRow"]) {
-  return <Badge tone={responds && !isFenced ? "good" : "bad"}>{!responds ? "No response" : isFenced ? "Fenced" : "In service"}</Badge>;
+const stateOf = ({ responds, isFenced }: Schemas["BrokerRow"]) => (!responds ? "No response" : isFenced ? "Fenced" : "In service");
+
+export function BrokerState(broker: Schemas["BrokerRow"]) {
+  return <Badge tone={broker.responds && !broker.isFenced ? "good" : "bad"}>{stateOf(broker)}</Badge>;
 }
 
 export function DiskUse({ hasFailed, usedPercent }: Schemas["DiskRow"]) {
@@ -235,6 +261,7 @@ function Checks({ checks }: { checks: Schemas["CheckRow"][] }) {
                 </div>
               )),
             "prose",
+            (check) => check.details.map((line) => line.text).join(" "),
           ],
         ]}
       />
@@ -252,8 +279,8 @@ function Quorum({ voters }: { voters: Schemas["VoterRow"][] }) {
         columns={[
           ["Controller", (voter) => <b>{voter.id}</b>],
           ["Role", (voter) => (voter.isLeader ? <Badge tone="good">Leader</Badge> : <Badge>Follower</Badge>)],
-          ["Lag", (voter) => asCount(voter.lagRecords), "number"],
-          ["Last fetch", (voter) => asDuration(voter.silenceSeconds), "number"],
+          ["Lag", (voter) => voter.lagRecords, asCount],
+          ["Last fetch", (voter) => voter.silenceSeconds, asDuration],
         ]}
       />
     </Card>

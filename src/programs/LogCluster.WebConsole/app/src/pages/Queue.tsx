@@ -1,14 +1,17 @@
 import { Link } from "wouter";
-import { groupPath, setParameters, topicPath, useParameter } from "../address";
+import { amqpExchangePath, groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
-import { visible } from "../bytes";
-import { asSize, asTime, asStatus, withTimes } from "../format";
+import { textOf, visible } from "../bytes";
+import { type Amount, asRate, asSize, asStatus, asTime, withTimes } from "../format";
+import { onGroup, onQueue, onTopic } from "../permissions";
 import { CloseConnection, QueueActions, SkipMessage } from "./QueueActions";
 import { figures, toneOf } from "./Queues";
 import { Excerpt, RecordDialog } from "./RecordDialog";
 import { Remedies } from "./Remedies";
+import { Chart, useSamples } from "../parts/Chart";
 import { Table } from "../parts/Table";
-import { Opener } from "../parts/dialogs";
+import { withCells } from "../parts/columns";
+import { GuardedLink, Opener } from "../parts/dialogs";
 import { fieldsOf } from "../parts/inputs";
 import { Card, Figures, Live, Notice, Page } from "../parts/layout";
 
@@ -33,15 +36,44 @@ export function Queue() {
               )}
               <Remedies of={queue.remedies} />
             </Notice>
-            <Figures of={Object.fromEntries(figures.map(([title, cell]) => [title, cell(queue)]))} />
+            <Figures of={Object.fromEntries(figures.map(withCells).map(([title, cell]) => [title, cell(queue)]))} />
+            <Charts queue={queue} atMs={live.data!.atMs} />
+            <div className="columns">
+              {queue.vhost && <Bindings queue={queue} />}
+              <Declaration queue={queue} />
+            </div>
             <Consumers queue={queue} />
             {queue.group && <Messages queue={queue} group={queue.group} />}
-            {queue.vhost && <Bindings queue={queue} />}
-            <Declaration queue={queue} />
           </>
         )}
       </Live>
     </Page>
+  );
+}
+
+type Depth = { atMs: number; total: Amount; unacknowledged?: Amount };
+
+/** The cluster stores the history of the total depth. The other lines start when the page opens. */
+function Charts({ queue, atMs }: Props & { atMs: number }) {
+  const { ready, unacknowledged } = queue.figures;
+  const seen = useSamples({ atMs, ...queue.figures, total: ready === null ? null : ready + (unacknowledged ?? 0) });
+  const past = (queue.past ?? []).filter((point) => point.atMs < (seen[0]?.atMs ?? atMs));
+  const depths: Depth[] = [...past.map((point) => ({ atMs: point.atMs, total: point.lag })), ...seen];
+  return (
+    <div className="charts">
+      <Chart
+        title="Queue depth"
+        points={depths}
+        format={asRate}
+        lines={{ total: (point) => point.total, unacked: (point) => point.unacknowledged }}
+      />
+      <Chart
+        title="Messages/s"
+        points={seen}
+        format={asRate}
+        lines={{ in: (point) => point.publishRate, out: (point) => point.deliverRate, acked: (point) => point.ackRate }}
+      />
+    </div>
   );
 }
 
@@ -52,13 +84,14 @@ function Consumers({ queue }: Props) {
         label="Consumers"
         empty={queue.figures.consumers ? "You lack permission to see the consumers' connections." : "No consumers."}
         rows={queue.consumers}
+        pageRows={10}
         columns={[
           ["Consumer", (row) => visible(row.id), "code"],
           ["Client", (row) => visible(row.client) + (row.connection ? ` at ${row.connection.split(" ")[0]}` : "")],
           ["Acknowledges", (row) => (row.acknowledges ? "yes" : "no")],
           ["Prefetch", (row) => (row.prefetch === 0 ? "no limit" : (row.prefetch ?? "–")), "number"],
           ["Selector", (row) => row.selector ?? "–"],
-          ["Connection", (row) => row.connection && <CloseConnection name={row.connection} />, "action"],
+          ["Connection", (row) => row.connection && <CloseConnection name={row.connection} user={row.client} />, "action"],
         ]}
       />
     </Card>
@@ -74,7 +107,16 @@ function Messages({ queue: { name, vhost, topics }, group }: Props & { group: st
   );
   const [partition, offset, topic] = useParameter("record").split(":");
   return (
-    <Card title="First messages" actions={topics.length === 1 && <Link href={topicPath(topics[0]!)}>Search all messages</Link>}>
+    <Card
+      title="First messages"
+      actions={
+        topics.length === 1 && (
+          <GuardedLink href={topicPath(topics[0]!)} requires={[onTopic("Read", topics[0])]}>
+            Search all messages
+          </GuardedLink>
+        )
+      }
+    >
       {vhost && (
         <form
           className="toolbar"
@@ -95,6 +137,7 @@ function Messages({ queue: { name, vhost, topics }, group }: Props & { group: st
               label="Messages"
               empty="No messages."
               rows={messages}
+              pageRows={10}
               keyOf={addressOf}
               columns={[
                 [
@@ -106,12 +149,17 @@ function Messages({ queue: { name, vhost, topics }, group }: Props & { group: st
                   ),
                 ],
                 ["Time", ({ record }) => asTime(record.timestampMs)],
-                ["Body", ({ record }) => <Excerpt base64={record.valueContent?.json ?? record.value} />, "code"],
-                ["Size", ({ record }) => asSize(record.sizeBytes), "number"],
+                [
+                  "Body",
+                  ({ record }) => <Excerpt base64={record.valueContent?.json ?? record.value} />,
+                  "code",
+                  ({ record }) => textOf(record.valueContent?.json ?? record.value),
+                ],
+                ["Size", ({ record }) => record.sizeBytes, asSize],
                 [
                   "Skip",
                   (row) => (
-                    <Opener label="Skip" title="Skip the message">
+                    <Opener label="Skip" title="Skip the message" requires={[onQueue("Read", { name, vhost })]}>
                       <SkipMessage group={group} topic={row.topic} partition={row.record.partition} offset={row.record.offset} />
                     </Opener>
                   ),
@@ -134,8 +182,13 @@ function Bindings({ queue }: Props) {
         label="Bindings"
         empty="Only the default exchange routes to this queue, with the queue name as the routing key."
         rows={queue.bindings}
+        pageRows={5}
         columns={[
-          ["Exchange", (row) => visible(row.source), "prose"],
+          [
+            "Exchange",
+            (row) => <Link href={amqpExchangePath({ name: row.source, vhost: row.vhost })}>{visible(row.source)}</Link>,
+            "prose",
+          ],
           ["Routing key", (row) => visible(row.key), "code"],
           ["Arguments", (row) => visible(row.arguments.join(" ")), "code"],
         ]}
@@ -151,17 +204,26 @@ function Declaration({ queue }: Props) {
     </div>
   ));
   return (
-    <Card title="Declaration" actions={queue.group && <Link href={groupPath(queue.group)}>Offsets and history</Link>}>
-      <Table
-        label="Declaration"
-        rows={[queue]}
-        columns={[
-          ["Virtual host", (row) => visible(row.vhost) || "none: it is a share group"],
-          ["Stored in", (row) => (row.group ? topics : "memory")],
-          ["Policy", (row) => visible(row.policy ?? "–")],
-          ["Arguments", (row) => visible(row.arguments.join(" ")) || "–", "prose"],
-        ]}
-      />
+    <Card
+      title="Declaration"
+      actions={
+        queue.group && (
+          <GuardedLink href={groupPath(queue.group)} requires={[onGroup("Describe", queue.group)]}>
+            Offsets and history
+          </GuardedLink>
+        )
+      }
+    >
+      <dl className="facts">
+        <dt>Virtual host</dt>
+        <dd>{visible(queue.vhost) || "none: it is a share group"}</dd>
+        <dt>Arguments</dt>
+        <dd>{queue.arguments.length === 0 ? "–" : queue.arguments.map((pair) => <div key={pair}>{visible(pair)}</div>)}</dd>
+        <dt>Policy</dt>
+        <dd>{visible(queue.policy ?? "–")}</dd>
+        <dt>Stored in</dt>
+        <dd>{queue.group ? topics : "memory"}</dd>
+      </dl>
     </Card>
   );
 }

@@ -2,40 +2,51 @@ import { useState } from "react";
 import { queuePath } from "../address";
 import { type Schemas, api, useOnce } from "../api";
 import { base64Of, visible } from "../bytes";
+import { onConnectionsOf, onGroup, onQueue, onTopic } from "../permissions";
 import { letterColumns } from "./DeadLetters";
 import { Excerpt } from "./RecordDialog";
 import { useQueueNames } from "./queueNames";
 import { Table } from "../parts/Table";
 import { Change, Opener } from "../parts/dialogs";
-import { Field, Lines, Select, pairsOf } from "../parts/inputs";
+import { Field, type Fields, Lines, Select, pairsOf } from "../parts/inputs";
 import { Planned } from "../parts/plans";
 
 type Named = { name: string; vhost: string };
 
-export function QueueActions({ queue: { name, vhost, group, isHeld } }: { queue: Schemas["QueueRow"] }) {
+export function QueueActions({ queue: { name, vhost, group, topics, isHeld } }: { queue: Schemas["QueueRow"] }) {
   const params = { query: { name, vhost } };
   const verb = isHeld ? "Resume" : "Pause";
   return (
     <>
-      <Opener label="Publish" title={`Publish to ${name}`} kind="primary">
+      <Opener
+        label="Publish"
+        title={`Publish to ${name}`}
+        kind="primary"
+        requires={[vhost ? onQueue("Write", params.query) : onTopic("Write", topics[0])]}
+      >
         <Publish name={name} vhost={vhost} />
       </Opener>
       {group && isHeld !== null && (
-        <Opener key={verb} label={verb} title={`${verb} ${name}`}>
+        <Opener key={verb} label={verb} title={`${verb} ${name}`} requires={[onGroup("AlterConfigs", group)]}>
           <HoldQueue group={group} isHeld={isHeld} />
         </Opener>
       )}
       {group && (
         <>
-          <Opener label="Move" title={`Move the messages of ${name}`}>
+          <Opener label="Move" title={`Move the messages of ${name}`} requires={[onGroup("Read", group), onTopic("Write")]}>
             <MoveMessages name={name} vhost={vhost} />
           </Opener>
-          <Opener label="Redrive" title="Redrive dead letters">
+          <Opener label="Redrive" title="Redrive dead letters" requires={[onGroup("Read", group), onTopic("Write")]}>
             <RedriveQueue name={name} vhost={vhost} />
           </Opener>
         </>
       )}
-      <Opener label="Purge" title={`Purge ${name}`} kind="danger">
+      <Opener
+        label="Purge"
+        title={`Purge ${name}`}
+        kind="danger"
+        requires={[vhost ? onQueue("Read", params.query) : onGroup("Read", name)]}
+      >
         <Planned
           verb="Purge"
           confirm={name}
@@ -44,7 +55,12 @@ export function QueueActions({ queue: { name, vhost, group, isHeld } }: { queue:
           apply={() => api.POST("/api/queue/emptying", { params })}
         />
       </Opener>
-      <Opener label="Delete" title={`Delete ${name}`} kind="danger">
+      <Opener
+        label="Delete"
+        title={`Delete ${name}`}
+        kind="danger"
+        requires={[vhost ? onQueue("Delete", params.query) : onGroup("Delete", name)]}
+      >
         <Planned
           verb="Delete queue"
           confirm={name}
@@ -88,6 +104,8 @@ export function CreateQueue() {
   );
 }
 
+export const messageOf = (field: Fields) => ({ body: base64Of(field("body")), headers: Object.fromEntries(pairsOf(field("headers"))) });
+
 function Publish(query: Named) {
   return (
     <Change
@@ -96,7 +114,7 @@ function Publish(query: Named) {
       send={(field) =>
         api.POST("/api/queue/messages", {
           params: { query },
-          body: { body: base64Of(field("body")), headers: Object.fromEntries(pairsOf(field("headers"))) },
+          body: messageOf(field),
         })
       }
     >
@@ -216,10 +234,10 @@ export function RedriveQueue(queue: Named) {
   );
 }
 
-export function CloseConnection({ name }: { name: string }) {
+export function CloseConnection({ name, user }: { name: string; user: string }) {
   const params = { query: { name } };
   return (
-    <Opener label="Close" title={`Close the connection from ${name.split(" ")[0]}`} kind="danger">
+    <Opener label="Close" title={`Close the connection from ${name.split(" ")[0]}`} kind="danger" requires={[onConnectionsOf(user)]}>
       <Planned
         verb="Close connection"
         inputs={[name]}

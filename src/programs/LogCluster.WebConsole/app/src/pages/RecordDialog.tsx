@@ -4,6 +4,7 @@ import { recordPath, setParameters, useParameter } from "../address";
 import { type Schemas, api, useOnce } from "../api";
 import { bytesOf, hexDump, indentedJson, isText, textOf, visible } from "../bytes";
 import { asSize, asTime, withTimes } from "../format";
+import { onTopic } from "../permissions";
 import { Redrive } from "./DeadLetters";
 import { Produce } from "./Produce";
 import { useQueueNames } from "./queueNames";
@@ -79,11 +80,11 @@ export function RecordDialog({ path }: { path: Path }) {
             <div className="actions">
               {!traces && <button onClick={() => setParameters({ trace: "1" })}>Trace</button>}
               {isEditable(decoded(record)) && (
-                <Opener label="Edit a copy">
+                <Opener label="Edit a copy" requires={[onTopic("Write", path.topic)]}>
                   <Produce topic={path.topic} original={decoded(record)} />
                 </Opener>
               )}
-              <Opener label="Send again" kind={record.origin ? undefined : "primary"}>
+              <Opener label="Send again" kind={record.origin ? undefined : "primary"} requires={[onTopic("Write")]}>
                 <Change
                   verb="Send"
                   preview={(field) => ({ subject: `Topic ${field("target")}`, now: null, after: "a copy of this record" })}
@@ -103,7 +104,7 @@ export function RecordDialog({ path }: { path: Path }) {
                 </Change>
               </Opener>
               {record.origin && (
-                <Opener label="Redrive to origin" kind="primary">
+                <Opener label="Redrive to origin" kind="primary" requires={[onTopic("Write")]}>
                   <Redrive topic={path.topic} selection={{ origin: record.origin, partition: path.partition, offset: path.offset }} />
                 </Opener>
               )}

@@ -1,8 +1,10 @@
 import { useState } from "react";
 import { type Schemas, api, slowRefreshMs, useLive, useOnce } from "../api";
-import { type Column, Table } from "../parts/Table";
+import { onTopic } from "../permissions";
+import { Table } from "../parts/Table";
+import { type Column } from "../parts/columns";
 import { Opener } from "../parts/dialogs";
-import { Field, Filter, useMatcher } from "../parts/inputs";
+import { Field } from "../parts/inputs";
 import { Badge, Live } from "../parts/layout";
 import { Planned } from "../parts/plans";
 
@@ -15,7 +17,7 @@ export const useTopicConfig = (topic: string) =>
 
 export function TopicSettings({ topic }: { topic: string }) {
   const edit = (row: Row) => (
-    <Opener label="Edit" title={row.key}>
+    <Opener label="Edit" title={row.key} requires={[onTopic("AlterConfigs", topic)]}>
       <EditSetting topic={topic} name={row.key} initial={row.shown ?? ""} meaning={meaningOf(row)} />
     </Opener>
   );
@@ -28,38 +30,31 @@ export function BrokerSettings({ broker }: { broker: number }) {
 }
 
 function Settings({ config, more }: { config: ReturnType<typeof useTopicConfig>; more: Column<Row>[] }) {
-  const matches = useMatcher();
   return (
-    <>
-      <div className="toolbar">
-        <Filter label="Search settings" />
-      </div>
-      <Live query={config}>
-        {(rows) => (
-          <Table
-            label="Settings"
-            empty="No setting matches."
-            keyOf={(row) => row.key}
-            rows={rows
-              .filter((row) => matches(`${row.key} ${row.meaning}`))
-              .toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn) || a.key.localeCompare(b.key))}
-            columns={[
-              [
-                "Key",
-                (row) => (
-                  <>
-                    <b>{row.key}</b> {row.isOwn && <Badge>Set here</Badge>}
-                  </>
-                ),
-              ],
-              ["Value", (row) => <span title={row.value ?? ""}>{row.value === largestLong ? "no limit" : row.shown}</span>, "code"],
-              ["Description", (row) => <span className="muted">{meaningOf(row)}</span>, "prose"],
-              ...more,
-            ]}
-          />
-        )}
-      </Live>
-    </>
+    <Live query={config}>
+      {(rows) => (
+        <Table
+          label="Settings"
+          search="Search settings"
+          empty="No settings."
+          keyOf={(row) => row.key}
+          rows={rows.toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn) || a.key.localeCompare(b.key))}
+          columns={[
+            [
+              "Key",
+              (row) => (
+                <>
+                  <b>{row.key}</b> {row.isOwn && <Badge>Set here</Badge>}
+                </>
+              ),
+            ],
+            ["Value", (row) => <span title={row.value ?? ""}>{row.value === largestLong ? "no limit" : row.shown}</span>, "code"],
+            ["Description", (row) => <span className="muted">{meaningOf(row)}</span>, "prose"],
+            ...more,
+          ]}
+        />
+      )}
+    </Live>
   );
 }
 

@@ -2,41 +2,36 @@ import { Link } from "wouter";
 import { setParameters, subjectPath, topicPath, useParameter } from "../address";
 import { api, slowRefreshMs, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
+import { RegisterSchema } from "./RegisterSchema";
 import { Json } from "../parts/Json";
 import { Table } from "../parts/Table";
 import { Filter } from "../parts/inputs";
 import { Badge, Card, Figures, Live, Loaded, Page } from "../parts/layout";
 
 export function Subjects() {
-  const search = useParameter("search");
-  const query = useLive(["schemas", search], () => api.GET("/api/schemas", { params: { query: { search } } }), slowRefreshMs);
+  const view = { search: useParameter("search"), sort: useParameter("sort", "name"), page: Number(useParameter("page")) };
+  const query = useLive(["schemas", view], () => api.GET("/api/schemas", { params: { query: view } }), slowRefreshMs);
   return (
-    <Page title="Schemas">
+    <Page title="Schemas" actions={query.data?.data?.hasRegistry && <RegisterSchema />}>
       <div className="card">
         <div className="toolbar">
           <Filter label="Search subjects" />
         </div>
         <Live query={query}>
           {({ hasRegistry, subjects, count }) => (
-            <>
-              <Table
-                label="Subjects"
-                empty={hasRegistry ? "No subjects." : "This cluster has no schema registry. To enable it, set schema.registry.listener."}
-                keyOf={(row) => row.name}
-                rows={subjects}
-                columns={[
-                  ["Subject", (row) => <Link href={subjectPath(row.name)}>{visible(row.name)}</Link>, "prose"],
-                  ["Type", (row) => <Badge>{row.type}</Badge>],
-                  ["Latest version", (row) => row.version, "number"],
-                  ["Id", (row) => row.id, "number"],
-                ]}
-              />
-              {count > subjects.length && (
-                <p className="footer">
-                  The first {subjects.length} of {count}. Search for the others.
-                </p>
-              )}
-            </>
+            <Table
+              label="Subjects"
+              empty={hasRegistry ? "No subjects." : "This cluster has no schema registry. To enable it, set schema.registry.listener."}
+              keyOf={(row) => row.name}
+              rows={subjects}
+              remote={{ ...view, count }}
+              columns={[
+                ["Subject", (row) => <Link href={subjectPath(row.name)}>{visible(row.name)}</Link>, "prose", "name"],
+                ["Type", (row) => <Badge>{row.type}</Badge>],
+                ["Latest version", (row) => row.version, "number"],
+                ["Id", (row) => row.id, "number"],
+              ]}
+            />
           )}
         </Live>
       </div>
@@ -48,7 +43,7 @@ export function Subject({ name }: { name: string }) {
   const version = useParameter("version", "latest");
   const query = useOnce(["schema", name, version], (signal) => api.GET("/api/schema", { params: { query: { name, version } }, signal }));
   return (
-    <Page title={name} parent="Schemas">
+    <Page title={name} parent="Schemas" actions={query.data && <RegisterSchema base={query.data} />}>
       <Loaded query={query}>
         {({ shown, level, versions, text, difference, references, topics }) => (
           <>

@@ -4,6 +4,7 @@ import { brokerPath, queuePath, setParameters, useParameter } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
 import { visible } from "../bytes";
 import { asCount, asRate, asSize, positionOf, sumOf } from "../format";
+import { onTopic } from "../permissions";
 import { GroupList } from "./Groups";
 import { Messages } from "./Messages";
 import { Produce } from "./Produce";
@@ -11,9 +12,10 @@ import { Remedies } from "./Remedies";
 import { TopicSettings, useTopicConfig } from "./Settings";
 import { useQueueNames } from "./queueNames";
 import { Chart } from "../parts/Chart";
-import { type Column, Table } from "../parts/Table";
+import { Table } from "../parts/Table";
+import { type Column } from "../parts/columns";
 import { Opener } from "../parts/dialogs";
-import { Toggles } from "../parts/inputs";
+import { Field, Tabs, Toggles } from "../parts/inputs";
 import { Badge, Figures, Live, Notice, Page, Share } from "../parts/layout";
 import { Planned, PositionField, showMoves } from "../parts/plans";
 
@@ -27,13 +29,16 @@ export function Topic({ topic }: { topic: string }) {
   const queues = useQueueNames().withTopic(topic);
   const actions = known && (
     <>
-      <Opener label="Produce" title={`Produce to ${topic}`} kind="primary">
+      <Opener label="Produce" title={`Produce to ${topic}`} kind="primary" requires={[onTopic("Write", topic)]}>
         <Produce topic={topic} />
       </Opener>
-      <Opener label="Trim" title={`Trim ${topic}`}>
+      <Opener label="Add partitions" title={`Add partitions to ${topic}`} requires={[onTopic("Alter", topic)]}>
+        <AddPartitions topic={topic} details={known} />
+      </Opener>
+      <Opener label="Trim" title={`Trim ${topic}`} requires={[onTopic("Delete", topic)]}>
         <Trim topic={topic} details={known} />
       </Opener>
-      <Opener label="Delete" title={`Delete ${topic}`} kind="danger">
+      <Opener label="Delete" title={`Delete ${topic}`} kind="danger" requires={[onTopic("Delete", topic)]}>
         <Delete topic={topic} details={known} />
       </Opener>
     </>
@@ -64,11 +69,10 @@ export function Topic({ topic }: { topic: string }) {
                 }}
               />
             </div>
-            <Toggles
+            <Tabs
               label="Topic views"
               options={{ messages: "Messages", partitions: "Partitions", groups: "Groups", settings: "Settings" }}
               value={tab}
-              onChange={(value) => setParameters({ tab: value, search: "" })}
             />
             <div className="card">
               {tab === "messages" && <Messages topic={topic} />}
@@ -121,10 +125,10 @@ function Partitions({ topic, partitions }: { topic: string; partitions: Schemas[
   const shareOf = (row: Schemas["PartitionRow"]) => (row.records ?? 0) / total;
   const sizes: Column<Schemas["PartitionRow"]>[] = partitions.some((row) => row.remoteBytes !== null)
     ? [
-        ["On disk", (row) => asSize(row.bytes), "number"],
-        ["Tiered storage", (row) => asSize(row.remoteBytes), "number"],
+        ["On disk", (row) => row.bytes, asSize],
+        ["Tiered storage", (row) => row.remoteBytes, asSize],
       ]
-    : [["Size", (row) => asSize(row.bytes), "number"]];
+    : [["Size", (row) => row.bytes, asSize]];
   return (
     <Table
       label="Partitions"
@@ -147,11 +151,16 @@ function Partitions({ topic, partitions }: { topic: string; partitions: Schemas[
               ),
             ),
         ],
-        ["Start", (row) => asCount(row.startOffset), "number"],
-        ["End", (row) => asCount(row.endOffset), "number"],
+        ["Start", (row) => row.startOffset, asCount],
+        ["End", (row) => row.endOffset, asCount],
         ...sizes,
         ["Skew", (row) => `${(shareOf(row) * partitions.length).toFixed(1)} ×`, "number"],
-        ["Share of records", (row) => <Share percent={shareOf(row) * 100} isBad={shareOf(row) * partitions.length > 2} />],
+        [
+          "Share of records",
+          (row) => <Share percent={shareOf(row) * 100} isBad={shareOf(row) * partitions.length > 2} />,
+          undefined,
+          shareOf,
+        ],
         [
           "Move",
           ({ partition, replicas }) => <Remedies label="Move" of={[{ kind: "Move", topic, partition, value: replicas.join(", ") }]} />,
@@ -159,6 +168,23 @@ function Partitions({ topic, partitions }: { topic: string; partitions: Schemas[
         ],
       ]}
     />
+  );
+}
+
+function AddPartitions({ topic, details }: Props) {
+  const [id] = useState(details.id);
+  const [typed, setTyped] = useState(`${details.partitions.length + 1}`);
+  const [path, count] = [{ topic }, Number(typed)];
+  return (
+    <Planned
+      verb="Add partitions"
+      confirm={topic}
+      inputs={[topic, count]}
+      plan={(signal) => api.GET("/api/topics/{topic}/partitions", { params: { path, query: { count } }, signal })}
+      apply={() => api.POST("/api/topics/{topic}/partitions", { params: { path, query: { id, count } } })}
+    >
+      <Field label="Total partitions" type="number" required value={typed} onChange={(event) => setTyped(event.target.value)} />
+    </Planned>
   );
 }
 

@@ -2,7 +2,10 @@ import { Link } from "wouter";
 import { setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { asCount, asRate, asSize, plural } from "../format";
-import { type Column, Table } from "../parts/Table";
+import { onTopic } from "../permissions";
+import { RestoreTopic, useBackup } from "./Backup";
+import { Table } from "../parts/Table";
+import { type Column } from "../parts/columns";
 import { Change, Opener } from "../parts/dialogs";
 import { Field, type Fields, Filter, Lines, numberOf, pairsOf } from "../parts/inputs";
 import { Badge, Live, Page } from "../parts/layout";
@@ -38,14 +41,18 @@ export function Topics() {
     page: Number(useParameter("page")),
     withInternal: useParameter("internal") !== "",
   };
+  const hasBackup = ["on", "late"].includes(useBackup()?.state ?? "");
   const topics = useLive(["topics", query], () => api.GET("/api/topics", { params: { query } }));
   return (
     <Page
       title="Topics"
       actions={
-        <Opener label="Create topic" kind="primary">
-          <CreateTopic />
-        </Opener>
+        <>
+          <Opener label="Create topic" kind="primary" requires={[onTopic("Create")]}>
+            <CreateTopic />
+          </Opener>
+          {hasBackup && <RestoreTopic label="Restore topic" />}
+        </>
       }
     >
       <div className="card">

@@ -1,39 +1,36 @@
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asDuration, asWords } from "../format";
+import { onTransaction } from "../permissions";
 import { Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
-import { Filter, useMatcher } from "../parts/inputs";
 import { Badge, Live, Page } from "../parts/layout";
 import { Planned } from "../parts/plans";
 
 export function Transactions() {
-  const matches = useMatcher();
   const query = useLive(["transactions"], () => api.GET("/api/transactions"));
   return (
     <Page title="Transactions">
       <div className="card">
-        <div className="toolbar">
-          <Filter label="Search transactions" />
-        </div>
         <Live query={query}>
           {(rows) => (
             <Table
               label="Transactions"
+              search="Search transactions"
               empty="No transactional producers."
               keyOf={(row) => `${row.id} ${row.startedMs}`}
-              rows={rows.filter((row) => matches(row.id)).toSorted((a, b) => (b.openSeconds ?? -1) - (a.openSeconds ?? -1))}
+              rows={rows.toSorted((a, b) => (b.openSeconds ?? -1) - (a.openSeconds ?? -1))}
               columns={[
                 ["Transactional id", (row) => <b>{visible(row.id)}</b>, "prose"],
                 ["State", (row) => <Badge tone={row.openSeconds === null ? "plain" : "warn"}>{asWords(row.state)}</Badge>],
-                ["Open for", (row) => asDuration(row.openSeconds), "number"],
-                ["Timeout", (row) => asDuration(row.timeoutMs / 1000), "number"],
+                ["Open for", (row) => row.openSeconds, asDuration],
+                ["Timeout", (row) => row.timeoutMs / 1000, asDuration],
                 ["Partitions", (row) => row.partitions.join(", "), "prose"],
                 [
                   "Abort",
                   (row) =>
                     row.state === "Ongoing" && (
-                      <Opener label="Abort" title={`Abort ${row.id}`} kind="danger">
+                      <Opener label="Abort" title={`Abort ${row.id}`} kind="danger" requires={[onTransaction("Write", row.id)]}>
                         <Abort {...row} />
                       </Opener>
                     ),

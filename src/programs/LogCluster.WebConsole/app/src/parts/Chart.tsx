@@ -3,11 +3,11 @@ import { type Amount, asTime } from "../format";
 import uPlot from "uplot";
 
 // These have enough contrast in both themes, so a change of the theme needs no redrawing.
-const strokes = ["#6474f0", "#d9822b"];
+const strokes = ["#6474f0", "#d9822b", "#1f9e78"];
 const axis: uPlot.Axis = { stroke: "#7c8496", font: "11px system-ui", ticks: { show: false }, grid: { stroke: "#7c849626", width: 1 } };
 const height = 150;
 
-/** One or two lines over time. Its caption has the values under the pointer, or else the latest. */
+/** Up to three lines over time. Its caption has the values under the pointer, or else the latest. */
 export function Chart<T extends { atMs: number }>({
   title,
   points,
@@ -33,7 +33,7 @@ export function Chart<T extends { atMs: number }>({
         height,
         ms: 1,
         legend: { show: false },
-        padding: [10, 22, 0, 0],
+        padding: [10, 28, 0, 0],
         cursor: { y: false, drag: { x: false } },
         hooks: { setCursor: [(self) => setPointed(self.cursor.idx)] },
         scales: { y: { range: (_, __, max) => [0, max * 1.15 || 1] } },

@@ -1,12 +1,14 @@
 import { useMutation } from "@tanstack/react-query";
-import { XIcon } from "lucide-react";
+import { LockIcon, XIcon } from "lucide-react";
 import { type ReactNode, useCallback, useEffect, useRef, useState } from "react";
+import { Link } from "wouter";
 import { navigate } from "wouter/use-browser-location";
 import { type Reply, type Schemas, bodyOf, isReadOnly, queries } from "../api";
 import { visible } from "../bytes";
+import { type Permission, useDenial } from "../permissions";
 import { Table } from "./Table";
 import { Field, type Fields, fieldsOf } from "./inputs";
-import { Failure } from "./layout";
+import { Failure, Notice } from "./layout";
 import { createPortal } from "react-dom";
 
 const outcomes = new EventTarget();
@@ -42,12 +44,37 @@ export function Dialog({
   );
 }
 
+type Guard = { requires: Permission[]; children: ReactNode };
+
+/** Shows a lock if the user lacks a permission. The button still opens its dialog, because a touch screen has no tooltips. */
+export function GuardedButton({ requires, kind, onClick, children }: Guard & { kind?: string; onClick: () => void }) {
+  const denial = useDenial(requires);
+  return (
+    <button type="button" className={denial ? "locked" : kind} title={denial} onClick={onClick}>
+      {denial && <LockIcon size={13} />}
+      {children}
+    </button>
+  );
+}
+
+/** A link that is hidden if the user lacks a permission for its target. */
+export function GuardedLink({ requires, href, children }: Guard & { href: string }) {
+  return !useDenial(requires) && <Link href={href}>{children}</Link>;
+}
+
+/** Shows a form, or the permissions that the user lacks for it. */
+export function GuardedForm({ requires, children }: Guard) {
+  const denial = useDenial(requires);
+  return denial ? <Notice tone="plain">{visible(denial)} Ask an administrator for access.</Notice> : children;
+}
+
 /** A button that opens a dialog. Its content exists only while it is open, so each preview is fresh. */
 export function Opener({
   label,
   title = label,
   kind,
   onlyReads,
+  requires,
   children,
 }: {
   label: string;
@@ -55,18 +82,19 @@ export function Opener({
   kind?: "primary" | "danger";
   /** Keeps the button in a read-only console. */
   onlyReads?: boolean;
+  requires: Permission[];
   children: ReactNode;
 }) {
   const [isOpen, setOpen] = useState(false);
   if (isReadOnly() && !onlyReads) return null;
   return (
     <>
-      <button type="button" className={kind} onClick={() => setOpen(true)}>
+      <GuardedButton requires={requires} kind={kind} onClick={() => setOpen(true)}>
         {label}
-      </button>
+      </GuardedButton>
       {isOpen && (
         <Dialog title={title} onClose={() => setOpen(false)}>
-          {children}
+          <GuardedForm requires={requires}>{children}</GuardedForm>
         </Dialog>
       )}
     </>

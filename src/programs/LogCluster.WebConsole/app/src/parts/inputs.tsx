@@ -65,9 +65,9 @@ export function Filter({ label }: { label: string }) {
   );
 }
 
-export function useMatcher() {
-  const search = useParameter("search").toLowerCase();
-  return (text: string) => text.toLowerCase().includes(search);
+/** Switches between the lists of a page, with the parameter "tab". */
+export function Tabs(props: { label: string; options: Record<string, string>; value: string }) {
+  return <Toggles {...props} onChange={(tab) => setParameters({ tab, search: "", sort: "", page: "" })} />;
 }
 
 export function Toggles({

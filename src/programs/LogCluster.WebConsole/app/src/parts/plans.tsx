@@ -1,10 +1,10 @@
-import { type ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { type Reply, type Schemas, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, withTimes } from "../format";
 import { Table } from "./Table";
 import { Change, type ChangeProps, Differences } from "./dialogs";
-import { Field, type Fields } from "./inputs";
+import { Field, type Fields, fieldsOf } from "./inputs";
 import { Loaded, Notice } from "./layout";
 
 type Preview = Schemas["Preview"];
@@ -48,6 +48,31 @@ export function Planned({ confirmIfWarned, inputs, intervalMs, plan, apply, show
   );
 }
 
+/** A form with a separate preview step, for a plan that is too expensive to request after each keystroke. */
+export function PreviewStep({ planned, children }: { planned: (field: Fields) => ReactNode; children: ReactNode }) {
+  const [plan, setPlan] = useState<ReactNode>();
+  return (
+    <div className="stack">
+      <form
+        className="stack"
+        onChange={() => setPlan(undefined)}
+        onSubmit={(event) => {
+          event.preventDefault();
+          setPlan(planned(fieldsOf(event.currentTarget)));
+        }}
+      >
+        {children}
+        {!plan && (
+          <div className="actions">
+            <button className="primary">Preview</button>
+          </div>
+        )}
+      </form>
+      {plan}
+    </div>
+  );
+}
+
 export function PositionField({ label, value, onChange }: { label: string; value: string; onChange: (value: string) => void }) {
   return (
     <Field
@@ -67,9 +92,9 @@ export function showMoves({ moves }: Preview) {
       empty="Nothing would change."
       columns={[
         ["Partition", (move) => `${move.topic}-${move.partition}`],
-        ["Now", (move) => asCount(move.from), "number"],
-        ["After", (move) => asCount(move.to), "number"],
-        ["Difference", (move) => asCount(move.to === null || move.from === null ? null : move.to - move.from), "number"],
+        ["Now", (move) => move.from, asCount],
+        ["After", (move) => move.to, asCount],
+        ["Difference", (move) => (move.to === null || move.from === null ? null : move.to - move.from), asCount],
       ]}
     />
   );
