@@ -2,8 +2,8 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
-using LogCluster.Protocol;
 using LogCluster.Core.Security;
+using LogCluster.Protocol;
 
 namespace LogCluster.Wording;
 

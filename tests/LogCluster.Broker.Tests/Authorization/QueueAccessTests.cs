@@ -167,7 +167,14 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqReque
         Assert.All(protocols, type => Assert.Contains(type.Name, Enum.GetNames<QueuePath>().Select(path => $"{path}Protocol")));
 
         RpcId[] covered = [RpcId.ReadAmqp, RpcId.ChangeAmqp, RpcId.PeekQueue];
-        RpcId[] unrelated = [RpcId.DescribeExchange, RpcId.CallRegistry, RpcId.DeleteFromRegistry, RpcId.DescribeVisibility, RpcId.DescribePermissions];
+        RpcId[] unrelated =
+        [
+            RpcId.DescribeExchange,
+            RpcId.CallRegistry,
+            RpcId.DeleteFromRegistry,
+            RpcId.DescribeVisibility,
+            RpcId.DescribePermissions,
+        ];
         var calls = typeof(RpcCalls).GetProperties().Select(row => (RpcCall)row.GetValue(null)!);
         Assert.Empty(
             calls.Where(call => call.Permission == RpcPermission.PerResource).Select(call => call.Id).Except([.. covered, .. unrelated])

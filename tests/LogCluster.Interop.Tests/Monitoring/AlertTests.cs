@@ -92,6 +92,7 @@ public sealed partial class AlertTests
                 .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterAmqp", StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterBucket", StringComparison.Ordinal))
+                .Where(name => !name.StartsWith("LogClusterStandby", StringComparison.Ordinal))
                 .Select(name => Fired(name))
         );
         // Last, because this node is an active controller, too.
@@ -169,6 +170,41 @@ public sealed partial class AlertTests
         ]);
         await stop.CancelAsync();
         await growing;
+    }
+
+    [Fact]
+    public async Task The_alerts_and_the_health_of_a_standby_show_a_blocked_topic_and_a_lost_source()
+    {
+        var port = Ports.Free();
+        await using var source = await BrokerProcess.StartAsync();
+        await using var standby = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
+        await using var prometheus = await PrometheusProcess.StartAsync(
+            [port],
+            Shorten(await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml")))
+        );
+        await RunAsync(source, "topics create orders");
+        await RunAsync(source, "topics create prices");
+        await RunAsync(standby, $"standby start {source.Bootstrap} --lag 5s --execute");
+        await prometheus.UntilDataAsync(["logcluster_standby_ready == 1"]);
+
+        await RunAsync(source, "topics delete prices --execute");
+        await RunAsync(source, "topics create prices");
+        await prometheus.UntilDataAsync([
+            Fired("LogClusterStandbyTopicBlocked", "topic=\"prices\""),
+            .. await DashboardQueriesAsync("Standby"),
+        ]);
+        await source.KillAsync();
+        await prometheus.UntilDataAsync([
+            Fired("LogClusterStandbyLate"),
+            "ALERTS{alertname=\"LogClusterStandbyNotReady\",alertstate=\"firing\"}",
+        ]);
+
+        var health = await RunAsync(standby, "health --disk-full 100");
+        Assert.Matches("the sync point is .+ old", health);
+        Assert.Contains("prices is blocked", health, StringComparison.Ordinal);
+
+        static Task<string> RunAsync(BrokerProcess node, string command) =>
+            QuorumText.Logctl(node.Bootstrap, command.Split(' ')).OutputAsync();
     }
 
     [HelmFact]

@@ -7,7 +7,9 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Checks that a cluster has everything that the <see cref="BackupLedger"/> acknowledged before a time. It drains the queues.</summary>
+/// <summary>
+/// Checks that a cluster has everything that the <see cref="BackupLedger"/> acknowledged before a time. It drains the queues.
+/// </summary>
 internal class LedgerChecker(ClusterWorkload workload, BackupLedger ledger, long atMs) : AmqpActor(workload, "checker")
 {
     /// <summary>The numbers of events and of committed copies that the check has found.</summary>

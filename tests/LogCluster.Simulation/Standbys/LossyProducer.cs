@@ -6,7 +6,9 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Standbys;
 
-/// <summary>Writes to a topic that is not flushed and allows unclean elections. It completes once the topic exists, and keeps writing.</summary>
+/// <summary>
+/// Writes to a topic that is not flushed and allows unclean elections. It completes once the topic exists, and keeps writing.
+/// </summary>
 internal sealed class LossyProducer(ClusterWorkload workload) : RetryingClient(workload, "lossy-producer")
 {
     public const string Topic = "lossy";

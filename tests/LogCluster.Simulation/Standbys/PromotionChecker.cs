@@ -6,7 +6,9 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Standbys;
 
-/// <summary>Checks a promoted cluster against the ledger, and that nothing remains from its time as a standby or an earlier primary.</summary>
+/// <summary>
+/// Checks a promoted cluster against the ledger, and that nothing remains from its time as a standby or an earlier primary.
+/// </summary>
 internal sealed class PromotionChecker(ClusterWorkload workload, BackupLedger ledger, long atMs) : LedgerChecker(workload, ledger, atMs)
 {
     protected override async Task RunAsync()

@@ -93,8 +93,8 @@ internal sealed class Site
         );
 
     /// <summary>
-    /// Restarts all nodes, after appending the records of <c>recover-quorum</c> to their metadata logs. The command itself requires a dynamic
-    /// quorum.
+    /// Restarts all nodes, after appending the records of <c>recover-quorum</c> to their metadata logs. The command itself requires a
+    /// dynamic quorum.
     /// </summary>
     public void RecoverQuorum()
     {
@@ -103,8 +103,8 @@ internal sealed class Site
         nodes.ForEach(node => node.Crash(powerLoss: false));
         if (nodes.TrueForAll(node => StoppedMetadataLog.EndOffsetOf(node.Machine) == Image.NextOffset))
         {
-        _world.Trace("nemesis: quorum recovery");
-        nodes.ForEach(node => StoppedMetadataLog.Append(node.Machine, MetadataImageRecords.AfterMetadataLoss(Image)));
+            _world.Trace("nemesis: quorum recovery");
+            nodes.ForEach(node => StoppedMetadataLog.Append(node.Machine, MetadataImageRecords.AfterMetadataLoss(Image)));
         }
 
         nodes.ForEach(node => _ = node.Launch());

@@ -89,8 +89,7 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
             await Delay(200);
         Outcome = state.Promotion;
         return
-            Outcome.IsDecided
-            && Outcome.Problems.Find(one => !one.StartsWith(LossyProducer.Topic, StringComparison.Ordinal)) is { } problem
+            Outcome.IsDecided && Outcome.Problems.Find(one => !one.StartsWith(LossyProducer.Topic, StringComparison.Ordinal)) is { } problem
             ? throw World.Fail($"the promotion has failed after a successful status: {problem}")
             : Outcome.IsDecided;
     }

@@ -374,7 +374,9 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>Describes topics by name: null for all topics, an empty list for the brokers only. Never creates a topic.</summary>
-    /// <param name="withHidden">Includes the topics of a restore or a standby, whose replicas exist although clients cannot use them.</param>
+    /// <param name="withHidden">
+    /// Includes the topics of a restore or a standby, whose replicas exist although clients cannot use them.
+    /// </param>
     public async Task<ClusterMetadata> DescribeAsync(IEnumerable<string>? topics, bool withHidden = false)
     {
         var request = new MetadataRequest

@@ -3,8 +3,8 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Nodes;
-using LogCluster.Protocol;
 using LogCluster.Core.Security;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
