@@ -15,7 +15,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
     private readonly Copier _copier = new(workload, ledger);
 
     /// <summary>The factor by which the pauses between messages are longer, for a long scenario.</summary>
-    public int Slowdown { get; init; } = 1;
+    public int Slowdown { get; set; } = 1;
 
     public override void Kill()
     {

@@ -77,7 +77,7 @@ public sealed class StandbyScenario
                 return;
             var standbyOperator = new StandbyOperator(_standby, _primary);
             Follow(standbyOperator);
-            var outcome = Random.Next(2) == 0 ? SwitchOver(standbyOperator) : FailOver(standbyOperator);
+            var outcome = Random.Next(2) == 0 ? SwitchOver(standbyOperator, application) : FailOver(standbyOperator);
             Repair();
             application.Kill();
             lossy.Kill();
@@ -103,8 +103,11 @@ public sealed class StandbyScenario
         points.Kill();
     }
 
-    private StandbyState.PromotionOutcome SwitchOver(StandbyOperator standbyOperator)
+    private StandbyState.PromotionOutcome SwitchOver(StandbyOperator standbyOperator, SourceApplication application)
     {
+        // The fence must meet writes in progress.
+        application.Slowdown = 1;
+        _world.RunFor(TimeSpan.FromSeconds(1));
         Await("the switchover", standbyOperator.SwitchOver(), _standby.CrashSoon(), _primary.CrashSoon());
         return standbyOperator.Outcome;
     }
