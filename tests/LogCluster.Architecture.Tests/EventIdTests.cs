@@ -60,6 +60,7 @@ public sealed partial class EventIdTests
         "Request",
         "Resource",
         "Role",
+        "Topic",
         "Transaction",
         "Unit",
         "Version",

@@ -2,11 +2,9 @@ using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
-using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 

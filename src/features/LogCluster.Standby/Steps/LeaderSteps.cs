@@ -81,13 +81,12 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
     public Task FinishAsync(StandbyLogsRequest request) => request.Logs.ForEachAsync(int.MaxValue, log =>
         {
             var partition = RequireStopped(request, log);
-            if (
-                node.State is not { Role: StandbyRole.Promoting, Promotion: { } promotion }
-                || log.Offset - partition.Log.LogEndOffset > int.MaxValue
-            )
+            if (node.State is not { Role: StandbyRole.Promoting } state || log.Offset - partition.Log.LogEndOffset > int.MaxValue)
                 throw new InvalidDataException("the log cannot be finished");
             var reservedId =
-                partition.TopicPartition.Topic == RegistryCall.Topic && !promotion.IsSwitchover ? FindReservedSchemaId(partition.Log) : 0;
+                partition.TopicPartition.Topic == RegistryCall.Topic && !state.Promotion!.IsSwitchover
+                    ? FindReservedSchemaId(partition.Log)
+                    : 0;
             return new LogRestorer(node.Backup, log.TopicId, new() { Index = log.Partition, StateOffset = log.StateOffset }).FinishAsync(
                 reservedId,
                 log.Offset

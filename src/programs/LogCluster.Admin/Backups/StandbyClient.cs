@@ -72,7 +72,7 @@ public sealed class StandbyClient(Cluster cluster)
 
         return report.State.Promotion?.RequestId == started.State.Promotion?.RequestId
             ? report
-            : throw new AdminException("Another command has replaced this one. See: logctl standby status");
+            : throw new AdminException("Another command has replaced this one. Check the status of the standby.");
     }
 
     private static string FailureOf(StandbyCommand command) =>

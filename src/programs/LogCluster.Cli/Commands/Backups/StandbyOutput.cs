@@ -2,7 +2,6 @@ using System.Diagnostics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
-using LogCluster.Wording;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
@@ -103,9 +102,10 @@ internal static class StandbyOutput
             context,
             !outcome.IsDecided ? RoleOf(report.State)
                 : outcome.IsSwitchover ? "Move the clients to this cluster now."
-                : "Unless this is a drill, move the clients to this cluster, and keep them away from the source. "
-                    + "When a LogCluster source returns, run there: logctl standby fence --execute"
+                : "Unless this is a drill, move the clients to this cluster, and keep them away from the source."
         );
+        if (outcome is { IsDecided: true, IsSwitchover: false })
+            Say(context, "When a LogCluster source returns, run there: logctl standby fence --execute");
         return outcome is { IsDecided: true, Problems: [] } ? ExitCode.Done : ExitCode.Failed;
     }
 
