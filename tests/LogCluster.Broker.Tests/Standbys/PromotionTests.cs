@@ -6,8 +6,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
 namespace LogCluster.Broker.Tests.Standbys;

@@ -11,7 +11,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
