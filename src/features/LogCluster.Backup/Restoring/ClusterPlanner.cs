@@ -89,7 +89,9 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             .Select(key => (key.Name, Value: source.Text(key.Name)!))
             .UnionBy(
                 selection
-                    .Point.TopicDefaults.Where(one => SavedMetadata.RetentionKeys.Contains(one.Name, StringComparer.Ordinal))
+                    .Point.TopicDefaults.Where(one =>
+                        SavedMetadata.RetentionKeys.Concat(SavedMetadata.ProducerKeys).Contains(one.Name, StringComparer.Ordinal)
+                    )
                     .Select(one => (one.Name, one.Value)),
                 one => one.Name,
                 StringComparer.Ordinal
