@@ -61,6 +61,7 @@ internal sealed class StandbyCoordinator(StandbyContext node, StandbyState state
                 break;
             case StandbyRole.Following:
                 Report(await rounds.RunAsync(new()) ?? "");
+                await StoreBrokersAsync(current, source.Client.Advertised);
                 break;
             case StandbyRole.Switching:
                 await new Switchover(node, source, rounds, store, stop).RunAsync(Report);
@@ -77,6 +78,16 @@ internal sealed class StandbyCoordinator(StandbyContext node, StandbyState state
                 await new Promotion(node, current, store, stop).VerifyAsync(source.Client);
                 break;
         }
+    }
+
+    /// <summary>Stores the source's addresses when it has a new one.</summary>
+    private async Task StoreBrokersAsync(StandbyState current, List<string> advertised)
+    {
+        if (advertised.TrueForAll(current.Brokers.Contains))
+            return;
+        var next = node.NextOf(current, current.Role);
+        next.Brokers = advertised;
+        await node.ChangeAsync(current, next);
     }
 
     /// <summary>Logs a failure if it repeats. A single one is usual during an election.</summary>

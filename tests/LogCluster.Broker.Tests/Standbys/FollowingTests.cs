@@ -100,6 +100,33 @@ public sealed class FollowingTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    public void A_queue_that_the_source_has_lost_with_its_metadata_survives(bool isDeclaredAgain) =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                var disk = new DiskDamage(east.Machine(1).Disk, east.World.Random, keepsQuorum: false, _ => { });
+                var (snapshot, channel) = (disk.Copy(), await east.OpenAmqpAsync(1));
+                await channel.FillAsync(await channel.DeclareAsync("jobs"), "a");
+                await west.FollowAsync(east);
+                west.Kill(1);
+                east.Kill(1);
+                disk.Restore(snapshot);
+                await east.Begin(1);
+                foreach (var queue in isDeclaredAgain ? ["jobs", "more", "most"] : Array.Empty<string>())
+                    await (await east.OpenAmqpAsync(1)).DeclareAsync(queue);
+                await west.Begin(1);
+                await west.Delay(TimeSpan.FromSeconds(10));
+
+                Assert.Single((await west.DescribeStandbyAsync()).Topics, topic => topic.Status == CopyStatus.Blocked);
+                await west.TryPromoteAsync(StandbyCommand.Failover);
+                Assert.Equal(["a"], await (await west.OpenAmqpAsync(1)).DrainAsync("jobs"));
+            }
+        );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
     public void A_lost_tail_blocks_the_topic_even_within_one_leader_epoch(bool restarts) =>
         ClusterPair.Run(
             async (east, west) =>

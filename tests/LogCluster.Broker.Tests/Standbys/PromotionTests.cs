@@ -152,16 +152,56 @@ public sealed class PromotionTests
             ("super.users", "User:ANONYMOUS;User:admin")
         );
 
-    [Fact]
-    public void A_failback_in_the_wrong_direction_is_rejected() =>
+    [Theory]
+    [InlineData(StandbyCommand.Switchover)]
+    [InlineData(StandbyCommand.Failover)]
+    public void A_failback_in_the_wrong_direction_is_rejected(StandbyCommand command) =>
         ClusterPair.Run(
             async (east, west) =>
             {
                 await east.CreatePlainAsync();
                 await west.FollowAsync(east);
-                await west.PromoteAsync();
+                await west.PromoteAsync(command);
                 await west.FillAsync(0, 3);
                 await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
+            }
+        );
+
+    [Fact]
+    public void A_source_whose_bootstrap_broker_is_down_still_counts_as_running() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await east.End(1);
+                await west.SyncAsync();
+                await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Failover }, "still responds");
+                await west.PromoteAsync();
+            },
+            count: 3
+        );
+
+    [Fact]
+    public void A_failback_saves_and_replaces_the_queues_that_were_declared_after_the_failover() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                var (former, current) = (await east.OpenAmqpAsync(1), await west.OpenAmqpAsync(1));
+                await former.FillAsync(await former.DeclareAsync("own"), "first-stray");
+                await former.FillAsync(await former.DeclareAsync("both"), "second-stray");
+                await current.FillAsync(await current.DeclareAsync("both"), "kept");
+
+                await east.FollowAsync(west);
+                await east.PromoteAsync();
+
+                Assert.All(["first-stray", "second-stray"], body => Assert.Contains(body, east.ReadTruncated(), StringComparison.Ordinal));
+                var channel = await east.OpenAmqpAsync(1);
+                Assert.Equal(["kept"], await channel.DrainAsync("both"));
+                Assert.Equal(404, await channel.CountAsync("own").RefusalAsync());
             }
         );
 

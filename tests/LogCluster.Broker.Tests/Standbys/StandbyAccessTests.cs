@@ -156,6 +156,7 @@ public sealed class StandbyAccessTests
                     new() { Source = source, Properties = [new() { Name = "ssl.keystore.location", Value = "/etc/key" }] },
                     "no files"
                 );
+                await west.ExpectRejectionAsync(new() { Source = source, Include = ["typo*"] }, "typo* selects no topic");
                 using var kafka = await east.ConnectAsync(1);
                 await kafka.AddAclsAsync(AclRequests.Allow(AclOperation.Read, Resource.Topic(Name), "other"));
                 await west.ExpectRejectionAsync(new() { Source = source }, "lacks READ on t");
@@ -168,6 +169,40 @@ public sealed class StandbyAccessTests
             },
             count: 1,
             AclRequests.Open
+        );
+
+    [Fact]
+    public void A_standby_with_other_broker_settings_inherits_limits_and_reports_what_it_could_not_serve()
+    {
+        using var east = BackedUpCluster.WithBackup(
+            1,
+            [("logcluster.backup.url", ""), ("message.max.bytes", "5000000"), .. AclRequests.Open]
+        );
+        using var west = east.Peer(1, ("authorizer.class.name", ""), ("amqp.listeners", ""), ("message.max.bytes", "1000000"));
+        east.Run(async () =>
+        {
+            await east.CreatePlainAsync();
+            await west.FollowAsync(east);
+            Assert.Equal("5000000", west.Image.ConfigsOf(ConfigResource.Topic(Name))["max.message.bytes"]);
+            await (await east.OpenAmqpAsync(1)).DeclareAsync("jobs");
+            await (await east.ConnectAsync(1)).AddAclsAsync(AclRequests.Allow(AclOperation.Read, Resource.Topic("secret"), "other"));
+            await west.Delay(TimeSpan.FromSeconds(10));
+
+            Assert.Contains("amqp.listeners", Assert.Single((await west.DescribeStandbyAsync()).Notes), StringComparison.Ordinal);
+            await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Switchover }, "has ACLs");
+            Assert.Contains("has ACLs", (await west.TryPromoteAsync(StandbyCommand.Failover)).Problems[0], StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
+    public void A_source_that_an_earlier_switchover_has_fenced_is_not_followed() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await west.FollowAsync(east);
+                await west.PromoteAsync();
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "lacks the latest writes");
+            }
         );
 
     [Fact]

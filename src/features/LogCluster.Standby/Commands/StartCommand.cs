@@ -1,6 +1,5 @@
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
-using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Promoting;
 using LogCluster.Standby.Runtime;
@@ -21,6 +20,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     private const int LagMsMin = 5_000;
     private const int BytesPerSecondMin = 1_024;
     private const int OptionsBytesMax = 8_192;
+    private const string SavedNote = "Each leader saves the discarded records as *.log.truncated in its log directory.";
 
     private readonly StandbyReport _report = new() { State = node.NextOf(state, state.IsFollowing() ? state.Role : StandbyRole.Following) };
     private readonly SourceConfig? _config = request.Properties is null ? null : new() { Properties = request.Properties };
@@ -34,6 +34,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var described = Describe(point.Find(plan.Topic.Name) ?? new() { Name = plan.Topic.Name }, point, isFull ? [] : plan.CommonOffsets);
         described.CommonOffsets = isFull ? 0 : plan.Logs.Sum(log => plan.CommonOffsets[log.Partition] - log.StartOffset);
         (described.DiscardedOffsets, described.Problem) = (plan.DiscardedCount, plan.FullCopyReason ?? "");
+        if (plan is { SavesRecords: true, DiscardedCount: > 0 } && !report.Notes.Contains(SavedNote))
+            report.Notes.Add(SavedNote);
         if (!plan.SavesRecords || plan.DiscardsRemoteRecords)
             report.Notes.Add(
                 $"Warning: the discarded records of {plan.Topic.Name} are not saved{(plan.SavesRecords ? " from tiered storage" : "")}."
@@ -48,11 +50,12 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var source = new SourceCluster(node, client);
         await IdentifyAsync(source);
         var point = new IndexedPoint(await source.TakePointAsync(new(), previous: null));
-        await source.RequireAccessAsync(point.Sync);
+        await source.RequireAccessAsync(request.Force ? [] : point.Topics);
+        Next.Brokers = client.Advertised;
         var adopted = node.SelectedBy(Next).FindAll(topic => !node.Image.IsStandbyCopy(topic.Name));
         CheckTopics(point, adopted);
-        CheckUsers(point);
         await PlanAsync(source, point, adopted);
+        CheckSetup(point);
         var firstProducerId = state.IsFollowing()
             ? null
             : await PlanProducerIdsAsync(point.Sync.Point.NextProducerId, isFailback: adopted.Count > 0);
@@ -103,6 +106,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         if (request.Source != state.Source && _config is null && stored.Properties is not [])
             throw new InvalidDataException("a new source address requires --source-config");
         (Next.Source, Next.Include, Next.Exclude) = (request.Source, request.Include ?? state.Include, request.Exclude ?? state.Exclude);
+        Next.Brokers = request.Source == state.Source ? state.Brokers : [];
         Next.BytesPerSecond = request.BytesPerSecond < 0 ? state.BytesPerSecond : request.BytesPerSecond;
         Next.LagMs = request.LagMs < 0 ? state.LagMs : request.LagMs;
         if (Next.LagMs is < LagMsMin or > TimeSpan.MillisecondsPerDay || Next.BytesPerSecond < BytesPerSecondMin)
@@ -143,6 +147,9 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     {
         var image = node.Image;
         var conflicts = adopted.FindAll(topic => point.Find(topic.Name) is not { } saved || !RejoinPlanner.AreRelated(topic, saved, image));
+        // Applications declare and delete queues routinely, so a failback replaces them.
+        if (conflicts.Count < adopted.Count)
+            conflicts.RemoveAll(topic => node.IsOfQueue(topic.Name));
         if (conflicts.Count > 0)
             throw new InvalidDataException(
                 "these topics exist in this cluster, but share no history with the source: "
@@ -167,17 +174,14 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             );
         if (point.Topics is [])
             _report.Notes.Add("Warning: the source has no topic that the patterns select and that its user may describe.");
-        _report.Notes.AddRange(point.Sync.Notes);
     }
 
-    private void CheckUsers(IndexedPoint point)
+    private void CheckSetup(IndexedPoint point)
     {
-        if (Next.WithUsers && node.Services.Authorizer.Policy is null && point.Selection.Metadata.OfType<AccessControlEntryRecord>().Any())
-            throw new InvalidDataException(
-                "the source has ACLs, which this cluster would ignore; set authorizer.class.name, or add --without-users"
-            );
-        if (new MetadataReplacement(node, Next, point.Sync, point.Selection).DescribeRemovals() is { } removals)
-            _report.Notes.Add($"{removals} To keep them, add --without-users.");
+        var checks = new SetupChecks(node, Next, point);
+        if (!request.Force && checks.FindProblems().FirstOrDefault() is { } problem)
+            throw new InvalidDataException($"the standby would not become ready. {problem.TrimEnd('.')}");
+        _report.Notes.AddRange([.. checks.FindProblems(), .. checks.FindNotes()]);
     }
 
     private async Task PlanAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
@@ -185,16 +189,16 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var planner = new RejoinPlanner(node, source.Client, point);
         foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
             _report.Topics.AddRange((await some.Select(planner.PlanAsync).InOrderAsync()).Select(plan => Describe(plan, point, _report)));
-        if (
-            state.Role != StandbyRole.Fenced
-            && !request.Force
-            && !Next.IsKafka
-            && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0)
-            && (await source.ReadStateAsync()).Role == StandbyRole.Fenced
-        )
+        // Each promotion raises the leader epochs above those of its source.
+        var isNewer = adopted.Exists(topic =>
+            point.Find(topic.Name) is { } saved
+            && RejoinPlanner.AreRelated(topic, saved, node.Image)
+            && topic.Partitions[0].LeaderEpoch.Value > saved.Partitions[0].LeaderEpoch
+        );
+        if (isNewer && state.Role != StandbyRole.Fenced && !request.Force && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0))
             throw new InvalidDataException(
-                "the source is fenced, so this cluster seems to be the primary; "
-                    + "run the command in the other cluster, or add --force to discard the newer records"
+                "this cluster was promoted and has newer records, so it seems to be the primary; run the command in the other cluster, "
+                    + "or add --force to end a drill"
             );
         _report.Topics.AddRange(
             point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))

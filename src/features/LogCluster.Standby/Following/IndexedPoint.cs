@@ -23,6 +23,19 @@ internal sealed class IndexedPoint(SyncPoint sync)
 
     public SavedTopic? Find(string topic) => _topics.GetValueOrDefault(topic);
 
+    /// <summary>
+    /// Returns whether the source has lost metadata since an earlier point, as after a return to a disk snapshot. Its metadata log is then
+    /// shorter, or a restarted broker has registered at an offset where the earlier point saw something else.
+    /// </summary>
+    public bool HasLostMetadataSince(IndexedPoint? stored) =>
+        stored?.Sync is { } earlier
+        && (
+            sync.MetadataOffset < earlier.MetadataOffset
+            || sync.Registrations.Exists(one =>
+                one.Offset < earlier.MetadataOffset && !earlier.Registrations.Exists(known => known.IncarnationId == one.IncarnationId)
+            )
+        );
+
     public bool IsOfQueue(string topic) => Selection.IsOfQueue(ConfigResource.Topic(topic));
 
     /// <summary>

@@ -20,7 +20,7 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         var logs = (await new LeaderCalls(node, source.State).DescribeAsync(LeaderCalls.LogsOf(topic), withEpochs: true)).Require(topic);
         var common = logs.ConvertAll(log => log.StartOffset);
         if (point.Find(topic.Name) is not { } saved || !AreRelated(topic, saved, node.Image))
-            return new(topic, logs, common, "the source has deleted it") { SavesRecords = false };
+            return new(topic, logs, common, "the source lacks it") { SavesRecords = node.IsOfQueue(topic.Name) };
         if (saved.Problem.Length > 0)
             throw new IOException(saved.Problem);
         var leaders = source.PartitionsIn(await source.DescribeAsync([topic.Name]));

@@ -58,6 +58,9 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
         await CreateInternalTopicsAsync(point);
         await new PointWaiter(node, State, point, before, stop).RunAsync();
 
+        // Only the stored point then has the queues, users and offsets that belong to the blocked topics.
+        if (point.HasLostMetadataSince(before.Stored) && node.SelectedBy(State).Exists(topic => BlockOf(topic.Name) is not null))
+            throw new InvalidDataException("the source has returned to older metadata; fail over, or resync the blocked topics");
         var behind = point.Topics.FindAll(topic => topic.TimeMs != timeMs);
         Invariant.Check(behind.TrueForAll(topic => topic.Problem.Length > 0));
         _failingSinceMs = behind.ToDictionary(

@@ -30,9 +30,11 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
                 "the source has none of the copied topics, so it may have lost its data; "
                     + "run logctl standby failover, resync --force or stop"
             );
+        if (point.HasLostMetadataSince(stored))
+            await topics.ForEachAsync(TopicChanges.ChangesAtOnce, topic => BlockIfLostAsync(topic.Name, present, image));
         await topics
             .Where(topic => point.Find(topic.Name) is null)
-            .ForEachAsync(TopicChanges.ChangesAtOnce, topic => OnDeletedAsync(topic.Name, image));
+            .ForEachAsync(TopicChanges.ChangesAtOnce, topic => OnDeletedAsync(topic, node.Image));
         await point
             .Topics.Where(topic => topic.Problem.Length == 0)
             .ForEachAsync(TopicChanges.ChangesAtOnce, async topic =>
@@ -48,14 +50,27 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
             });
     }
 
-    private Task OnDeletedAsync(string topic, MetadataImage image) =>
-        TopicCopy.CurrentOf(topic, image)?.Phase switch
+    private Task BlockIfLostAsync(string topic, HashSet<Uuid> present, MetadataImage image) =>
+        TopicCopy.CurrentOf(topic, image) is { Phase: CopyPhase.Following } copy && !present.Contains(copy.SourceId)
+            ? ChangesOf(image).MoveAsync(topic, CopyPhase.Blocked, "the source has lost the topic")
+            : Task.CompletedTask;
+
+    private Task OnDeletedAsync(TopicImage topic, MetadataImage image) =>
+        TopicCopy.CurrentOf(topic.Name, image)?.Phase switch
         {
             // A blocked topic may have the only copy of its records.
             CopyPhase.Deleted or CopyPhase.Blocked => Task.CompletedTask,
-            CopyPhase.Replacing => ChangesOf(image).DeleteAsync(topic),
-            _ => ChangesOf(image).MoveAsync(topic, CopyPhase.Deleted, $"{node.Time.WallClockMs()}"),
+            null or CopyPhase.Replacing when node.IsOfQueue(topic.Name) => DiscardQueueAsync(topic, image),
+            CopyPhase.Replacing => ChangesOf(image).DeleteAsync(topic.Name),
+            _ => ChangesOf(image).MoveAsync(topic.Name, CopyPhase.Deleted, $"{node.Time.WallClockMs()}"),
         };
+
+    /// <summary>Saves and deletes the messages of a queue that only this cluster has.</summary>
+    private async Task DiscardQueueAsync(TopicImage topic, MetadataImage image)
+    {
+        await new LeaderCalls(node, State).TruncateLeadersAsync([.. LeaderCalls.LogsOf(topic)]);
+        await ChangesOf(image).DeleteAsync(topic.Name);
+    }
 
     private async Task FollowAsync(SavedTopic saved)
     {
@@ -67,18 +82,18 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
         if (topic is null)
             await UpdateAsync(saved, image);
         else if (phase != CopyPhase.Replacing && !RejoinPlanner.AreRelated(topic, saved, image))
-            await OnRecreatedAsync(saved, image, isCopy: phase is not null);
+            await OnRecreatedAsync(topic, saved, image, isCopy: phase is not null);
         else if (phase is CopyPhase.Following or CopyPhase.Deleted)
             await UpdateAsync(saved, image);
         else
             await RejoinAsync(topic, saved, image);
     }
 
-    private async Task OnRecreatedAsync(SavedTopic saved, MetadataImage image, bool isCopy)
+    private async Task OnRecreatedAsync(TopicImage topic, SavedTopic saved, MetadataImage image, bool isCopy)
     {
         // Applications delete and declare queues routinely.
-        if (isCopy && node.IsOfQueue(saved.Name))
-            await ReplaceAsync(saved, image);
+        if (node.IsOfQueue(saved.Name))
+            await (isCopy ? ReplaceAsync(saved, image) : DiscardQueueAsync(topic, image));
         else
             await ChangesOf(image).MoveAsync(saved.Name, CopyPhase.Blocked, "the source has deleted the topic, and created it again");
     }

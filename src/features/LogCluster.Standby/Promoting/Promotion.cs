@@ -120,6 +120,8 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
             .SelectMany(topic => LeaderCalls.LogsOf(topic.Image, topic.Entry));
         outcome.KeptOffsets = synced.Sum(log => Math.Max(0, assessment.Logs.Find(log)!.EndOffset - log.Offset)) - outcome.DiscardedOffsets;
         outcome.Problems = Extend(outcome.Problems, Explain(assessment.Problems));
+        if (assessment.Stored is { } stored)
+            outcome.Problems = Extend(outcome.Problems, new SetupChecks(node, state, stored).FindProblems());
         if (assessment.Stored is null || (state.WithUsers && !assessment.Stored.Sync.HasUsers))
             outcome.Problems = Extend(
                 outcome.Problems,

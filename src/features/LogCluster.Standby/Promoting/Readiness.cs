@@ -59,9 +59,9 @@ internal sealed class Readiness(StandbyContext node, StandbyState state, PointSt
             report.Problems.Add("The sync point is older than the lag limit.");
         if ((state.WithUsers && !stored.Sync.HasUsers) || !HasSamePatterns(stored.Sync))
             report.Problems.Add("The sync point is older than the current options.");
-        report.Notes.AddRange(stored.Sync.Notes);
-        if (new MetadataReplacement(node, state, stored.Sync, stored.Selection).DescribeRemovals() is { } removals)
-            report.Notes.Add(removals);
+        var checks = new SetupChecks(node, state, stored);
+        report.Problems.AddRange(checks.FindProblems());
+        report.Notes.AddRange(checks.FindNotes());
         if (stored.Sync.Point.Definitions is [])
             return;
         var topology = await Definitions.FindTopologyAsync(node.Backup);

@@ -15,9 +15,6 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
 {
     private const int NamesPerRequest = 500;
 
-    /// <summary>The broker defaults that become topic settings, because producers depend on them.</summary>
-    private static readonly string[] InheritedKeys = ["max.message.bytes", "message.timestamp.type"];
-
     private readonly SyncPoint _point = new();
     private readonly List<IMetadataRecord> _records = [];
     private readonly SortedSet<string> _unknownKeys = new(StringComparer.Ordinal);
@@ -29,6 +26,7 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
 
     public async Task<SyncPoint> TakeAsync(SyncPoint? previous)
     {
+        await RequireListingAsync();
         // A group is not listed while its coordinator is offline, so the known groups are requested too.
         var known = previous?.Point.Positions.Select(position => position.Group) ?? [];
         foreach (var groups in (await ListGroupsAsync()).Union(known, StringComparer.Ordinal).Chunk(NamesPerRequest))
@@ -103,6 +101,22 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
                     }
                 );
         }
+    }
+
+    /// <summary>
+    /// Kafka lists only the topics that a user may describe. An unused name that matches a wildcard shows whether those are all.
+    /// </summary>
+    private async Task RequireListingAsync()
+    {
+        var probes = source
+            .State.Include.DefaultIfEmpty("*")
+            .Where(pattern => pattern.Contains('*', StringComparison.Ordinal))
+            .Select(pattern => pattern.Replace("*", "logcluster-probe", StringComparison.Ordinal).Replace('?', 'x'));
+        if ((await source.DescribeAsync([.. probes])).Topics.Exists(topic => topic.ErrorCode == ErrorCode.TopicAuthorizationFailed))
+            throw new InvalidDataException(
+                "the source user may describe only some topics, so others could be omitted; "
+                    + "grant DESCRIBE, or name its topics with --include"
+            );
     }
 
     private async Task<List<string>> ListGroupsAsync()
@@ -197,7 +211,7 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
             _unknownKeys.Add(key);
         else if (
             origin == ConfigSource.DynamicTopic
-            || (origin != ConfigSource.Default && InheritedKeys.Contains(key, StringComparer.Ordinal))
+            || (origin != ConfigSource.Default && SavedMetadata.ProducerKeys.Contains(key, StringComparer.Ordinal))
         )
             _records.Add(ConfigResource.Topic(topic.Name).ToRecord(key, value));
         else if (

@@ -16,6 +16,7 @@ internal sealed class SourceClient : IDisposable
     public const short FetchVersion = 13;
 
     private const short MetadataVersion = 12;
+    private const int AdvertisedMax = 10;
     private const string ClientId = "logcluster-standby";
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
@@ -32,7 +33,7 @@ internal sealed class SourceClient : IDisposable
     {
         config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));
         var security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
-        (State, Bootstrap) = (state, [.. state.Source.Split(',').Select(Parse)]);
+        (State, Bootstrap) = (state, [.. state.Source.Split(',').Concat(state.Brokers).Select(Parse).Distinct()]);
         _clients = new(security.Over(node.Backup.Runtime.Network.WithReceiveBudget(node.Backup.Memory)), ClientId, node.Time);
     }
 
@@ -40,12 +41,17 @@ internal sealed class SourceClient : IDisposable
 
     public IReadOnlyList<PeerAddress> Bootstrap { get; }
 
+    /// <summary>The addresses of the first brokers that the source has listed.</summary>
+    public List<string> Advertised => [.. Listed.Take(AdvertisedMax).Select(address => $"{address}")];
+
+    private IEnumerable<PeerAddress> Listed => _brokers.ToArray().OrderBy(broker => broker.Key).Select(broker => broker.Value);
+
     /// <summary>The broker for requests that any broker can serve.</summary>
     public PeerAddress AnyBroker
     {
         get
         {
-            var known = Bootstrap.Union(_brokers.ToArray().OrderBy(broker => broker.Key).Select(broker => broker.Value)).ToList();
+            var known = Bootstrap.Union(Listed).ToList();
             return known[(_rotation & int.MaxValue) % known.Count];
         }
     }

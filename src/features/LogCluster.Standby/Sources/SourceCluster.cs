@@ -40,6 +40,9 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
             (request.ClusterId, request.WithUsers) = (State.SourceClusterId, State.WithUsers);
             (request.Include, request.Exclude) = (State.Include, State.Exclude);
             point = await client.CallAsync(client.AnyBroker, RpcCalls.TakeSyncPoint, request);
+            // At other times, a fence of this generation comes from a clone of this cluster.
+            if (point.FencedBy == State.Generation && State.Role != StandbyRole.Following)
+                point.FencedBy = Uuid.Zero;
         }
 
         (point.Generation, point.Include, point.Exclude, point.HasUsers) = (
@@ -51,23 +54,23 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
         return point;
     }
 
-    /// <summary>Checks that the source user may read all topics of a sync point, and that all advertised brokers are reachable.</summary>
-    public async Task RequireAccessAsync(SyncPoint point)
+    /// <summary>Checks that the source user may read these topics, and that all advertised brokers are reachable.</summary>
+    public async Task RequireAccessAsync(List<RestorePoint.SavedTopic> topics)
     {
         var metadata = await client.DescribeAsync(topics: null);
         var readable = metadata.Topics.Where(topic => KafkaSnapshot.Allows(topic.TopicAuthorizedOperations, AclOperation.Read));
-        if (point.Point.Topics.ExceptBy(readable.Select(topic => topic.TopicId), topic => topic.Id).ToList() is [_, ..] denied)
+        if (topics.ExceptBy(readable.Select(topic => topic.TopicId), topic => topic.Id).ToList() is [_, ..] denied)
             throw new InvalidDataException(
-                $"the source user lacks READ on {Excerpt.OfNames(denied.ConvertAll(topic => topic.Name))}; grant it, or use --exclude"
+                $"the source user lacks READ on {Excerpt.OfNames(denied.ConvertAll(topic => topic.Name))}; grant it, or add --force"
             );
         await metadata.Brokers.ForEachAsync(int.MaxValue, broker => client.DescribeAsync(new(broker.Host, broker.Port), topics: []));
     }
 
-    /// <summary>Returns whether any bootstrap broker responds, and may still accept writes.</summary>
+    /// <summary>Returns whether any known broker responds, and may still accept writes.</summary>
     public async Task<bool> IsWritableAsync() => (await client.Bootstrap.Select(IsWritableAsync).InOrderAsync()).Contains(true);
 
     /// <summary>Returns the role and standby epoch of a LogCluster source.</summary>
-    public Task<StandbyState> ReadStateAsync(PeerAddress? broker = null) =>
+    private Task<StandbyState> ReadStateAsync(PeerAddress? broker = null) =>
         client.CallAsync(broker ?? client.AnyBroker, RpcCalls.FenceSource, new() { ClusterId = State.SourceClusterId });
 
     /// <summary>

@@ -44,6 +44,16 @@ internal sealed class SourceService(StandbyContext node)
         return new()
         {
             Point = point,
+            MetadataOffset = image.NextOffset,
+            Registrations =
+            [
+                .. image.Brokers.Values.Select(broker => new SyncPoint.SavedRegistration
+                {
+                    Offset = broker.Epoch,
+                    IncarnationId = broker.IncarnationId,
+                }),
+            ],
+            FencedBy = state.Generation,
             Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
             InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
         };

@@ -61,7 +61,7 @@ internal static class StandbyOutput
     /// <summary>Shows what <c>start</c> or <c>resync</c> keeps, discards and copies.</summary>
     public static int ShowPlan(CommandContext context, StandbyRequest request, StandbyReport report)
     {
-        var (state, discarded) = (report.State, report.Topics.Sum(topic => topic.DiscardedOffsets));
+        var state = report.State;
         using (var rows = context.Rows("topic", "commonOffsets", "discarded", "offsetsToCopy", "bytes|size", "note"))
         {
             foreach (var topic in report.Topics)
@@ -82,7 +82,6 @@ internal static class StandbyOutput
             request.Command == StandbyCommand.Start
                 ? $"{(request.Execute ? "Following" : "Would follow")} {SourceOf(state)}, {users}."
                 : null,
-            discarded > 0 ? "Each leader saves the discarded records as *.log.truncated in its log directory." : null,
             request.Execute ? "To wait for the copy, run: logctl standby status --wait 1h" : null
         );
     }
