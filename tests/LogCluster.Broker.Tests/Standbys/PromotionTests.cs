@@ -206,6 +206,25 @@ public sealed class PromotionTests
         );
 
     [Fact]
+    public void A_failback_saves_the_lost_records_although_the_source_has_deleted_their_offsets() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await east.FillAsync(10, 13);
+                await west.FillAsync(100, 140);
+                _ = west.Node(1).Replicas!.Partitions.Find(Name, 0)!.DeleteBelow(30);
+
+                await east.FollowAsync(west);
+
+                Assert.Contains(ValueOf(12), east.ReadTruncated(), StringComparison.Ordinal);
+            }
+        );
+
+    [Fact]
     public void A_queue_over_a_topic_resumes_at_the_state_of_the_other_cluster() =>
         ClusterPair.Run(
             async (east, west) =>

@@ -1,4 +1,5 @@
 using LogCluster.Metadata.Configuration;
+using LogCluster.Replication.InSync;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
 using LogCluster.Standby.Steps;
@@ -37,9 +38,7 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         if (!source.PartitionsIn(await source.DescribeAsync([topic.Name])).ContainsKey(new(saved.Id, 0)))
             throw new IOException($"the source has just changed {topic.Name}");
         var isTrimmed = node.IsOfQueue(topic.Name) || node.Image.IsExchange(topic.Name);
-        // A queue deletes acknowledged messages with their epochs. Nothing then proves that the source ever had the local ones.
-        foreach (var pair in shared.Where(pair => !isTrimmed || pair.CommonOffset > pair.Saved.StartOffset))
-            common[pair.Log.Partition] = pair.CommonOffset;
+        shared.ForEach(pair => common[pair.Log.Partition] = pair.CommonOffset);
         var obstacle =
             isTrimmed ? "queues and exchanges remove messages independently in each cluster"
             : shared.Count < logs.Count ? "it has more partitions than the source"
@@ -58,13 +57,20 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         while (pairs.Count > 0)
         {
             var asked = pairs.ConvertAll(pair => (pair.Source, (long)Math.Min(pair.LastEpoch ?? int.MaxValue, pair.Source.Epoch)));
-            var results = pairs.Zip(await source.FindEpochEndsAsync(asked)).ToList();
-            foreach (var (pair, end) in results)
+            var ends = await source.FindEpochEndsAsync(asked);
+            var starts = await source.FindOffsetsAsync(pairs.ConvertAll(pair => (pair.Source, OffsetQuery.Earliest)));
+            var results = pairs.Zip(ends, starts).ToList();
+            foreach (var (pair, end, start) in results)
             {
-                if (end.Problem is not null || end.Offset < 0 || end.Epoch > pair.LastEpoch)
-                    throw new IOException(end.Problem ?? $"the source does not know the leader epochs of {pair.Source.Name}");
+                if ((end.Problem ?? start.Problem) is { } problem)
+                    throw new IOException(problem);
+                if (end.Offset < 0 || end.Epoch > pair.LastEpoch)
+                    throw new IOException($"the source does not know the leader epochs of {pair.Source.Name}");
                 var ownEnd = pair.Log.Epochs.Find(one => one.Epoch > end.Epoch)?.StartOffset ?? long.MaxValue;
                 pair.CommonOffset = Math.Min(pair.CommonOffset, Math.Min(end.Offset, ownEnd));
+                // The source deletes epochs with their records. Nothing then proves that it ever had the local ones.
+                if (end.Offset <= start.Offset)
+                    pair.CommonOffset = Math.Min(pair.CommonOffset, pair.Log.StartOffset);
             }
 
             // Each pass asks for an older epoch, so the loop ends.

@@ -53,7 +53,7 @@ internal sealed class SourceService(StandbyContext node)
                     IncarnationId = broker.IncarnationId,
                 }),
             ],
-            FencedBy = state.Generation,
+            FencedBy = state.Include is [] || point.Topics.Exists(topic => state.Selects(topic.Name)) ? state.Generation : Uuid.Zero,
             Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
             InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
         };
