@@ -6,6 +6,18 @@ namespace LogCluster.Harness.Nodes;
 /// <summary>HAProxy, which gives each connection to the next node and names its client by the PROXY protocol. Disposing kills it.</summary>
 public sealed class Balancer : IDisposable
 {
+    private static readonly string[] Preamble =
+    [
+        "global",
+        "maxconn 400",
+        "nbthread 1",
+        "defaults",
+        "mode tcp",
+        "timeout connect 2s",
+        "timeout client 15m",
+        "timeout server 15m",
+    ];
+
     private readonly string _file = Path.GetTempFileName();
     private NodeProcess? _process;
 
@@ -17,20 +29,26 @@ public sealed class Balancer : IDisposable
         StartAsync(
             address,
             [
-                "global",
-                "maxconn 400",
-                "nbthread 1",
+                .. Preamble,
                 "listen nodes",
-                "mode tcp",
                 $"bind {address}",
                 $"source {source}",
                 "balance roundrobin",
                 "retries 3",
                 "option redispatch 1",
-                "timeout connect 2s",
-                "timeout client 15m",
-                "timeout server 15m",
                 .. nodes.Select((node, index) => $"server node{index} {node} send-proxy-v2"),
+            ]
+        );
+
+    /// <summary>Forwards each address to one node, without the PROXY protocol. To move the addresses, replace the balancer.</summary>
+    public static Task<Balancer> ForwardAsync(params (string Address, string Node)[] routes) =>
+        StartAsync(
+            routes[^1].Address,
+            [
+                .. Preamble,
+                .. routes.SelectMany(
+                    (route, index) => new[] { $"listen route{index}", $"bind {route.Address}", $"server node {route.Node}", "retries 0" }
+                ),
             ]
         );
 

@@ -29,6 +29,12 @@ public static class KafkaTools
         : Libraries is null ? "Apache Kafka was not found: set KAFKA_HOME, or run tests/setup/fetch-kafka."
         : null;
 
+    /// <summary>The reason why MirrorMaker 2 cannot run; null if it can.</summary>
+    public static string? MirrorMakerMissing =>
+        Missing is not null || HasLibrary("connect-mirror") || Environment.GetEnvironmentVariable("MIRROR_MAKER_CLASSPATH") is not null
+            ? Missing
+            : "This Kafka has no MirrorMaker: set MIRROR_MAKER_CLASSPATH.";
+
     public static Tool Run(string program, params string[] args) => new(Script, [program, .. args]);
 
     /// <summary>The command that runs a program of a node, <c>server</c> or <c>storage</c>, with a small heap.</summary>

@@ -158,9 +158,5 @@ public sealed class MirrorMakerTests : IDisposable
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class MirrorMakerTheoryAttribute : TheoryAttribute
 {
-    public MirrorMakerTheoryAttribute()
-    {
-        var isFound = KafkaTools.HasLibrary("connect-mirror") || Environment.GetEnvironmentVariable("MIRROR_MAKER_CLASSPATH") is not null;
-        Skip = KafkaTools.Missing ?? (isFound ? null : "This Kafka has no MirrorMaker: set MIRROR_MAKER_CLASSPATH.");
-    }
+    public MirrorMakerTheoryAttribute() => Skip = KafkaTools.MirrorMakerMissing;
 }
