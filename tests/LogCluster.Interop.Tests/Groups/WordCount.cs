@@ -62,7 +62,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         _consumer.Committed(Wait.DefaultTimeout);
     }
 
-    /// <summary>Continues in a restored cluster. The counts are checked from the beginning, against the restored words.</summary>
+    /// <summary>Continues in a restored or promoted cluster. The counts are checked from the beginning, against its words.</summary>
     public void Resume()
     {
         TopicPartition[] partitions = [new("words", 0), new("words", 1)];
