@@ -45,7 +45,9 @@ internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, Time
     /// <summary>The README explains why some scenarios run only by name. The sample replaces those that the rotation omits.</summary>
     private static List<Scenario> DefaultScenarios()
     {
-        var all = Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway or LoopDevices or LongOutages)).ToList();
+        var all = Scenario
+            .All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway or LoopDevices or LongOutages or LongStandby))
+            .ToList();
         var selected = Rotation.Select(all).ToList();
         return selected.Count == all.Count ? all : [.. selected, new Sample()];
     }

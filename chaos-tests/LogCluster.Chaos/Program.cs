@@ -17,7 +17,7 @@ if (options.ComparesKafka && KafkaTools.Missing is { } missing)
 }
 
 var artifacts = Path.Combine(Repository.Root, "artifacts/chaos");
-var network = await Network.CreateAsync(Cluster.Size);
+var network = await Network.CreateAsync(2 * Cluster.Size);
 var report = new Report(artifacts, Environment.GetEnvironmentVariable("CHAOS_BUG") ?? "");
 var clock = Stopwatch.StartNew();
 var seed = options.Seed;
@@ -43,7 +43,7 @@ do
         foreach (
             var product in products.Where(product =>
                 product is OwnProduct
-                || scenario is not ({ IsSecured: true } or LogCluster.Chaos.Scenarios.Amqp or Tiered or Gateway or LoopDevices)
+                || scenario is not ({ IsSecured: true } or LogCluster.Chaos.Scenarios.Amqp or Tiered or Gateway or LoopDevices or Standby)
             )
         )
         {

@@ -46,6 +46,16 @@ public sealed class CheckerTests
     public void A_sound_history_has_no_violation() => Assert.Empty(Check(Sound + Transaction));
 
     [Theory]
+    [InlineData(95, 115)]
+    [InlineData(75, 95, "committed offset went back")]
+    [InlineData(115, 135, "committed offset went back")]
+    public void A_switchover_may_lose_only_the_commits_during_it(long startMs, long endMs, params string[] expected)
+    {
+        var (switchover, lower) = (new SwitchedOver(startMs, endMs), new CommittedOffset("g", "t-0", 1, 200, 210));
+        Assert.Equal(expected, Check($"{Sound}\n{switchover.ToLine()}\n{lower.ToLine()}"));
+    }
+
+    [Theory]
     [InlineData(false)]
     [InlineData(false, 100, 101)]
     [InlineData(false, 99)]

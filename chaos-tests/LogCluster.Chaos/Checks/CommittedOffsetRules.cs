@@ -7,13 +7,23 @@ internal static class CommittedOffsetRules
 {
     /// <summary>
     /// After a commit succeeded, the coordinator returns no lower offset, and no member starts from a lower one. The only excuse is a
-    /// commit of this lower offset that may have taken effect later: clients retry refused commits after later ones.
+    /// commit of this lower offset that may have taken effect later: clients retry refused commits after later ones. A fenced
+    /// source accepts commits after the final sync point, so the outcome of a commit during a switchover is unknown.
     /// </summary>
     public static IEnumerable<string> Setbacks(History history)
     {
+        var switchovers = history.Of<SwitchedOver>().ToList();
         var commits = history
             .Of<OffsetCommit>()
             .Where(commit => commit.Outcome != Outcome.Failed)
+            .Select(commit =>
+                switchovers.Exists(switchover => commit.EndMs >= switchover.StartMs && commit.StartMs <= switchover.EndMs)
+                    ? commit with
+                    {
+                        Outcome = Outcome.Unknown,
+                    }
+                    : commit
+            )
             .ToLookup(commit => (commit.Group, commit.Partition));
         var seen = history
             .Of<CommittedOffset>()

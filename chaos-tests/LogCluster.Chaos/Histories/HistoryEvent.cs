@@ -29,6 +29,7 @@ namespace LogCluster.Chaos.Histories;
 [JsonDerivedType(typeof(AmqpConsumed), "consumed")]
 [JsonDerivedType(typeof(AmqpForwarded), "forwarded")]
 [JsonDerivedType(typeof(FaultInjected), "fault")]
+[JsonDerivedType(typeof(SwitchedOver), "switchover")]
 [JsonDerivedType(typeof(ReplicasInSync), "inSync")]
 [JsonDerivedType(typeof(ClientEnded), "clientEnded")]
 [JsonDerivedType(typeof(ClientReplaced), "clientReplaced")]
@@ -165,6 +166,9 @@ internal sealed record CommittedOffset(string Group, string Partition, long Offs
 
 /// <param name="StopsService">Clients cannot make progress while it lasts, so that time does not count as unavailability.</param>
 internal sealed record FaultInjected(string Name, string Target, long StartMs, long EndMs, bool StopsService = false) : HistoryEvent;
+
+/// <summary>A successful switchover, from its command until the clients lost their connections to the fenced source.</summary>
+internal sealed record SwitchedOver(long StartMs, long EndMs) : HistoryEvent;
 
 /// <summary>All replicas are in sync. It is noted once after each fault.</summary>
 internal sealed record ReplicasInSync(long AtMs) : HistoryEvent;

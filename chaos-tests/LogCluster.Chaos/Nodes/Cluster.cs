@@ -14,6 +14,7 @@ internal sealed class Cluster : IAsyncDisposable
     public const int Size = 3;
 
     private const string ClusterId = "Y2hhb3MtdGVzdHMtY2x1cw";
+    private const string SecondClusterId = "Y2hhb3MtdGVzdHMtc3RieQ";
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Few partitions and short timers, so that a trial takes seconds.</summary>
@@ -60,6 +61,9 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>Null if the scenario needs none. It belongs to the trial.</summary>
     public MinioProcess? Bucket { get; set; }
 
+    /// <summary>Null unless the scenario has a standby cluster. It belongs to the trial.</summary>
+    public StandbyPair? Pair { get; set; }
+
     public string Bootstrap => string.Join(',', _nodes.Select(node => $"{node.Address}:{Node.Port}"));
 
     public static async Task<Cluster> StartAsync(
@@ -69,42 +73,53 @@ internal sealed class Cluster : IAsyncDisposable
         DiskKind disks,
         bool isSecured,
         string[] settings,
-        HistoryWriter history
+        HistoryWriter history,
+        bool isSecond = false
     )
     {
         var cluster = new Cluster(network, directory);
         try
         {
-            int[] ids = [.. Enumerable.Range(1, Size)];
+            var (firstHost, clusterId) = isSecond ? (Size + 1, SecondClusterId) : (1, ClusterId);
+            int[] hosts = [.. Enumerable.Range(firstHost, Size)];
             var files = isSecured
                 ? await SecurityFiles.CreateAsync(
                     Path.Combine(directory, "security"),
                     "--hosts",
-                    string.Join(',', ids.Select(Network.AddressOf)),
+                    string.Join(',', hosts.Select(Network.AddressOf)),
                     "--port",
                     $"{Node.Port}"
                 )
                 : null;
             string[] all =
             [
-                $"controller.quorum.bootstrap.servers={string.Join(',', ids.Select(Node.ControllerOf))}",
+                $"controller.quorum.bootstrap.servers={string.Join(',', hosts.Select(Node.ControllerOf))}",
                 "controller.quorum.auto.join.enable=true",
                 .. settings,
             ];
-            foreach (var id in ids)
+            foreach (var host in hosts)
             {
+                var id = host - firstHost + 1;
                 if (disks == DiskKind.Small)
                     cluster._disks.Add(await SmallDisk.CreateAsync());
                 if (disks == DiskKind.Loop)
                     await cluster.AddLoopDiskAsync(id);
                 string[] own = [.. all, .. files?.SettingsOf(id, SecurityKeys) ?? []];
                 cluster._nodes.Add(
-                    new Node(id, product, cluster.DirectoryOf(id), disks == DiskKind.Small ? cluster._disks[^1].Path : null, own, history)
+                    new Node(
+                        id,
+                        host,
+                        product,
+                        cluster.DirectoryOf(host),
+                        disks == DiskKind.Small ? cluster._disks[^1].Path : null,
+                        own,
+                        history
+                    )
                 );
             }
 
             var voters = string.Join(',', cluster._nodes.Select(node => $"{node.Id}@{node.Controller}:{NewDirectoryId()}"));
-            await Task.WhenAll(cluster._nodes.Select(node => node.FormatAsync("--cluster-id", ClusterId, "--initial-controllers", voters)));
+            await Task.WhenAll(cluster._nodes.Select(node => node.FormatAsync("--cluster-id", clusterId, "--initial-controllers", voters)));
             await Task.WhenAll(cluster._nodes.Select(node => node.StartAsync()));
             if (files is not null)
                 await cluster.LogInAsync(files);

@@ -10,6 +10,9 @@ internal sealed class Node : IAsyncDisposable
 
     /// <summary>In a setting, it stands for the address of each node.</summary>
     public const string AddressMark = "{address}";
+
+    /// <summary>In a setting, it stands for the id of each node.</summary>
+    public const string IdMark = "{id}";
     public const int ControllerPort = 9293;
 
     private readonly Product _product;
@@ -21,11 +24,12 @@ internal sealed class Node : IAsyncDisposable
     private volatile NodeProcess? _mayEnd;
     private volatile NodeProcess? _mustStop;
 
+    /// <param name="host">Its number in the network and the history. It differs from the id only in a second cluster.</param>
     /// <param name="directory">For its output, its configuration, and the first log directory, which also has the metadata log.</param>
     /// <param name="secondDirectory">Another log directory, or null.</param>
-    public Node(int id, Product product, string directory, string? secondDirectory, string[] settings, HistoryWriter history)
+    public Node(int id, int host, Product product, string directory, string? secondDirectory, string[] settings, HistoryWriter history)
     {
-        (Id, _product, _directory, _history) = (id, product, directory, history);
+        (Id, Host, _product, _directory, _history) = (id, host, product, directory, history);
         var first = Path.Combine(directory, "data");
         LogDirectories = secondDirectory is null ? [first] : [first, secondDirectory];
         Directory.CreateDirectory(directory);
@@ -39,15 +43,22 @@ internal sealed class Node : IAsyncDisposable
             $"listeners=PLAINTEXT://{Address}:{Port},CONTROLLER://{Controller}",
             "controller.listener.names=CONTROLLER",
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            .. settings.Select(setting => setting.Replace(AddressMark, Address, StringComparison.Ordinal)),
+            .. settings.Select(setting =>
+                setting.Replace(AddressMark, Address, StringComparison.Ordinal).Replace(IdMark, $"{id}", StringComparison.Ordinal)
+            ),
         ];
     }
 
     public int Id { get; }
 
-    public string Address => Network.AddressOf(Id);
+    public int Host { get; }
 
-    public string Controller => ControllerOf(Id);
+    /// <summary>Receives each line of the node's output, on the thread that reads it.</summary>
+    public Action<string>? OnLine { get; set; }
+
+    public string Address => Network.AddressOf(Host);
+
+    public string Controller => ControllerOf(Host);
 
     public IReadOnlyList<string> LogDirectories { get; }
 
@@ -56,11 +67,11 @@ internal sealed class Node : IAsyncDisposable
     /// <summary>0 while it is down.</summary>
     public long ResidentBytes => _process is { HasEnded: false } process ? process.ResidentBytes : 0;
 
-    public static string ControllerOf(int id) => $"{Network.AddressOf(id)}:{ControllerPort}";
+    public static string ControllerOf(int host) => $"{Network.AddressOf(host)}:{ControllerPort}";
 
-    public override string ToString() => $"node {Id}";
+    public override string ToString() => $"node {Host}";
 
-    private string[] Prepare(string[] command) => [.. Network.Enter(Id), "env", .. Faults.Environment, .. command];
+    private string[] Prepare(string[] command) => [.. Network.Enter(Host), "env", .. Faults.Environment, .. command];
 
     /// <summary>
     /// A directory is formatted long before its node loses power, so the disk has all of it by then. Apache Kafka does not flush it.
@@ -93,15 +104,16 @@ internal sealed class Node : IAsyncDisposable
     {
         lock (_log)
             _log.WriteLine(line);
+        OnLine?.Invoke(line);
         if (line.Contains("Unexpected failure", StringComparison.Ordinal) && (process is null || _mayEnd != process))
-            _history.Add(new FailureReported(Id, HistoryWriter.NowMs, line));
+            _history.Add(new FailureReported(Host, HistoryWriter.NowMs, line));
     }
 
     private async Task WatchAsync(NodeProcess process)
     {
         var exitCode = await process.Ended;
         if (_mayEnd != process && !(_mustStop == process && exitCode == _product.StopExitCode))
-            _history.Add(new NodeEnded(Id, HistoryWriter.NowMs, exitCode));
+            _history.Add(new NodeEnded(Host, HistoryWriter.NowMs, exitCode));
     }
 
     /// <summary>The directories of its replicas of a topic's partitions.</summary>

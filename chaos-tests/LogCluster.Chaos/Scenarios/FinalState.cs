@@ -77,15 +77,17 @@ internal static class FinalState
     {
         var logctl = Executables.Logctl;
         await Task.WhenAll(
-            cluster.Nodes.Select(async node =>
-            {
-                await node.TerminateAsync();
-                foreach (var directory in node.LogDirectories)
+            cluster
+                .Nodes.Concat(cluster.Pair?.Standby.Nodes ?? [])
+                .Select(async node =>
                 {
-                    var (exitCode, output, errors) = await new Tool(logctl, "log", "verify", directory).TryAsync();
-                    history.Add(new DirectoryVerified(node.Id, exitCode, (output + errors).Trim()));
-                }
-            })
+                    await node.TerminateAsync();
+                    foreach (var directory in node.LogDirectories)
+                    {
+                        var (exitCode, output, errors) = await new Tool(logctl, "log", "verify", directory).TryAsync();
+                        history.Add(new DirectoryVerified(node.Host, exitCode, (output + errors).Trim()));
+                    }
+                })
         );
     }
 

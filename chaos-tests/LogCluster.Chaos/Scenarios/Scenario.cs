@@ -24,6 +24,8 @@ internal abstract class Scenario
         new Tiered(),
         new Amqp(),
         new AmqpCrowd(),
+        new Standby(),
+        new LongStandby(),
         new Sample(),
     ];
 

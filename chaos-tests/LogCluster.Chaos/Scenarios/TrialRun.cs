@@ -33,16 +33,31 @@ internal static class TrialRun
         {
             await using var bucket = scenario.NeedsBucket ? await MinioProcess.StartAsync(Network.AddressOf(Network.Clients)) : null;
             string[] ofBucket = bucket is null ? [] : [bucket.Setting];
+            string[] settings = [.. scenario.BaseSettings, .. scenario.Settings, .. ofBucket];
             await using var cluster = await Cluster.StartAsync(
                 product,
                 network,
                 directory,
                 scenario.Storage,
                 scenario.IsSecured,
-                [.. scenario.BaseSettings, .. scenario.Settings, .. ofBucket],
+                settings,
                 history
             );
-            cluster.Bucket = bucket;
+            await using var second =
+                scenario is Standby
+                    ? await Cluster.StartAsync(
+                        product,
+                        network,
+                        directory,
+                        DiskKind.Host,
+                        isSecured: false,
+                        settings,
+                        history,
+                        isSecond: true
+                    )
+                    : null;
+            using var pair = second is null ? null : await StandbyPair.StartAsync(cluster, second, history);
+            (cluster.Bucket, cluster.Pair) = (bucket, pair);
             try
             {
                 await RunAsync(scenario, product, cluster, new Random(seed), history);
@@ -75,7 +90,7 @@ internal static class TrialRun
         }
 
         using var balancer = scenario is Gateway ? await Gateway.StartBalancerAsync(cluster) : null;
-        var bootstrap = balancer is null ? cluster.Bootstrap : Gateway.Address;
+        var bootstrap = balancer is null ? cluster.Pair?.Bootstrap ?? cluster.Bootstrap : Gateway.Address;
         await using var workload = await Workload.StartAsync(cluster, bootstrap, history);
         await using var queue = product is OwnProduct ? await QueueClients.StartAsync(bootstrap) : null;
         await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(bootstrap, history) : null;
@@ -95,7 +110,7 @@ internal static class TrialRun
     private static async Task InjectAsync(Scenario scenario, Cluster cluster, Random random, HistoryWriter history)
     {
         using var plan = scenario.Plan(cluster, random).GetEnumerator();
-        while (await cluster.BecomesInSyncAsync(ConvergenceWatch))
+        while (await (cluster.Pair?.Primary ?? cluster).BecomesInSyncAsync(ConvergenceWatch))
         {
             history.Add(new ReplicasInSync(HistoryWriter.NowMs));
             await RealTime.PassAsync(scenario.Calm(random));
