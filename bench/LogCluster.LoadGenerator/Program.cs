@@ -63,6 +63,8 @@ if (Array.IndexOf(args, "tiering") is var tiering and > 0)
     return await TieringSuite.RunAsync(args[0], args[(tiering + 1)..]);
 if (Array.IndexOf(args, "backup") is var backup and > 0)
     return await BackupSuite.RunAsync(args[0], args[(backup + 1)..]);
+if (Array.IndexOf(args, "standby") is var standby and > 0)
+    return await StandbySuite.RunAsync(args[0], args[(standby + 1)..]);
 if (args is [_, .., "schemas"])
     return await SchemaSuite.RunAsync(args[0]);
 if (args is [_, HostileTenant.Name, var port, .. var attacks])

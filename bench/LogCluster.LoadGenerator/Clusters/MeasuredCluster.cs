@@ -128,7 +128,7 @@ internal sealed class NodeCluster : MeasuredCluster
             RunToEnd([
                 "format",
                 "--cluster-id",
-                "bench",
+                $"bench-{port}",
                 .. id <= ControllersMax ? ["--initial-controllers", voters] : Array.Empty<string>(),
                 .. SettingsOf(id),
             ]);
