@@ -33,18 +33,36 @@ public sealed class PromotionTests
             count: 3
         );
 
-    [Fact]
-    public void A_switchover_aborts_an_open_transaction_so_that_it_cannot_commit_later() =>
+    [Theory]
+    [InlineData(StandbyCommand.Switchover)]
+    [InlineData(StandbyCommand.Failover)]
+    public void A_switchover_or_failback_aborts_an_open_transaction_so_that_it_cannot_commit_later(StandbyCommand command) =>
         ClusterPair.Run(
             async (east, west) =>
             {
                 await east.CreatePlainAsync();
                 await west.FollowAsync(east);
                 await TransactAsync(east, "open", commits: false);
-                await west.PromoteAsync();
+                await west.PromoteAsync(command);
+                if (command == StandbyCommand.Failover)
+                    await east.FollowAsync(west);
                 Assert.Equal("Empty", await (await east.ConnectAsync(1)).StateAsync("open"));
                 await west.FillAsync(0, 1);
                 Assert.Equal(ValuesOf(0, 1), await west.ReadAsync());
+            }
+        );
+
+    [Fact]
+    public void Compaction_stops_at_a_transaction_that_a_failover_would_abort() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 3);
+                await TransactAsync(east, "open", commits: false);
+                await east.FillAsync(3, 6);
+                await west.FollowAsync(east);
+                Assert.Equal(3, west.Node(1).Replicas!.Partitions.Find(Name, 0)!.Standby.SyncedOffset);
             }
         );
 

@@ -52,7 +52,7 @@ internal sealed class LogMarks(BackupContext node)
             SetEnd(saved, led.Log, highWatermark);
             if (request.IsForStandby)
             {
-                saved.RemovalEndOffset = led.Log.Marks.Current.EndOffset;
+                (saved.RemovalEndOffset, saved.StableOffset) = (led.Log.Marks.Current.EndOffset, led.LastStableOffset);
                 return;
             }
 

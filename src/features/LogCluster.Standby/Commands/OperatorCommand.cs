@@ -13,6 +13,9 @@ namespace LogCluster.Standby.Commands;
 /// </summary>
 internal sealed class OperatorCommand(StandbyContext node, StandbyState state, PointStore store, StandbyRequest request)
 {
+    /// <summary>One empty batch covers the gap, and its offset delta has 31 bits.</summary>
+    private const int OffsetGapMax = 1_000_000_000;
+
     public async Task<StandbyReport> RunAsync()
     {
         if ((node.Image.FindObstacle(ReleaseLevel.V012) ?? node.Image.FindKafkaBroker()) is { } obstacle)
@@ -56,6 +59,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
 
     private async Task<StandbyReport> FailOverAsync()
     {
+        if (request.OffsetGap is < 0 or > OffsetGapMax)
+            throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGapMax}");
         using var client = new SourceClient(node, state);
         if (!request.Force && await new SourceCluster(node, client).IsWritableAsync())
             throw new InvalidDataException(
@@ -69,7 +74,12 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         // Only the fetchers may know of a blocked topic yet, and the promotion stops them.
         var blocked = assessment.Topics.Where(topic => topic.Status == CopyStatus.Blocked).Select(topic => (topic.Name, topic.Problem));
         var next = node.NextOf(state, StandbyRole.Promoting);
-        next.Promotion = new() { RequestId = request.RequestId, Problems = Promotion.Extend([], Promotion.Explain(blocked)) };
+        next.Promotion = new()
+        {
+            RequestId = request.RequestId,
+            OffsetGap = request.OffsetGap,
+            Problems = Promotion.Extend([], Promotion.Explain(blocked)),
+        };
         return await CommitAsync(report, next);
     }
 

@@ -34,7 +34,9 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
         await _leaders.ReleaseAsync([
             .. waiting
                 .Where(topic => before.Stored is null || _coverage.GetValueOrDefault(topic.Name) == Coverage.Missing)
-                .SelectMany(LogsOf),
+                .SelectMany(topic =>
+                    LeaderCalls.LogsOf(_image.Topics[topic.Name], index => LeaderCalls.FinalOffsetOf(topic.Partitions[index]))
+                ),
         ]);
         var (startMs, progress, backoff) = (node.MonotonicMs, (Offsets: -1L, AtMs: node.MonotonicMs), Backoff.FromMs(25, 400));
         for (var pollCount = 1; ; await node.PauseAsync(backoff.DelayMsAfter(pollCount++), stop))

@@ -142,7 +142,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
             {
                 TopicId = image.Topics[topic.Name].Id,
                 Partition = saved.Index,
-                Offset = saved.EndOffset,
+                Offset = LeaderCalls.FinalOffsetOf(saved),
                 StartOffset = saved.StartOffset,
             },
         ]);

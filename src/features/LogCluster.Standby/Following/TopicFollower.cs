@@ -30,6 +30,9 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
                 "the source has none of the copied topics, so it may have lost its data; "
                     + "run logctl standby failover, resync --force or stop"
             );
+        // A failback discards the records of the former primary's open transactions, which therefore must not commit.
+        if (topics.Exists(topic => TopicCopy.CurrentOf(topic.Name, image) is null))
+            await new LeaderCalls(node, State).AbortTransactionsAsync();
         if (point.HasLostMetadataSince(stored))
             await topics.ForEachAsync(TopicChanges.ChangesAtOnce, topic => BlockIfLostAsync(topic.Name, present, image));
         await topics

@@ -87,14 +87,20 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         await node.ChangeAsync(state, next);
     }
 
-    private static IEnumerable<LogOffset> FinishOf(AssessedTopic topic, Assessment assessment) =>
+    /// <summary>Returns the offset gap of a topic. Only the nodes keep positions in queues, exchanges and system topics.</summary>
+    private int GapOf(string topic) =>
+        node.IsOfQueue(topic) || node.Image.IsExchange(topic) || SystemTopic.Find(topic, node.Image) is not null
+            ? 0
+            : state.Promotion!.OffsetGap;
+
+    private IEnumerable<LogOffset> FinishOf(AssessedTopic topic, Assessment assessment) =>
         from log in assessment.Logs.Require(topic.Image)
         let saved = topic.Coverage == Coverage.Missing ? null : topic.Entry?.Partitions.ElementAtOrDefault(log.Partition)
         select new LogOffset
         {
             TopicId = log.TopicId,
             Partition = log.Partition,
-            Offset = saved?.EndOffset ?? 0,
+            Offset = (saved?.EndOffset ?? log.StartOffset) + GapOf(topic.Name),
             // Without a saved state, an exchange starts over, unless the log is still this cluster's own.
             StateOffset = saved?.StateOffset ?? (topic.Copy is null ? log.EndOffset : 0),
         };

@@ -51,7 +51,7 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
             throw new IOException($"the former queue {waiting.Target.Name} is still being deleted");
         if (state.IsKafka || plan.Point.TimeMs == 0 || (state.Include is not [] && plan.Queues is []))
             return;
-        var shared = OwnQueues.SelectMany(topology.BindingsTo, (_, binding) => binding.Source.Id).ToHashSet();
+        var shared = FindOwnExchanges(topology);
         var exchanges = topology.Destinations.OfType<AmqpExchange>().Where(exchange => !shared.Contains(exchange.Id)).ToList();
         await RemoveAsync(exchanges.Where(exchange => !IsSaved(exchange)).Select(exchange => exchange.Id));
         await RemoveAsync(
@@ -69,6 +69,19 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
 
     private static bool AreEqual<T>(T left, T right)
         where T : class, IMessage<T> => VersionPrefix.Encode(left).AsSpan().SequenceEqual(VersionPrefix.Encode(right));
+
+    /// <summary>Returns the exchanges that lead to a remaining queue, directly or through other exchanges.</summary>
+    private HashSet<Uuid> FindOwnExchanges(TopologyCache local)
+    {
+        var (found, pending) = (new HashSet<Uuid>(), new Queue<Destination>(OwnQueues));
+        while (pending.TryDequeue(out var target))
+        {
+            foreach (var binding in local.BindingsTo(target).Where(binding => found.Add(binding.Source.Id)))
+                pending.Enqueue(binding.Source);
+        }
+
+        return found;
+    }
 
     private bool HasFreeGroup(PlannedQueue queue) =>
         QueueResources.QueueIdOf(new(ConfigResource.GroupType, queue.Target.Resource), node.Image) is not { } owner

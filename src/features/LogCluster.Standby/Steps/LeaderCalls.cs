@@ -29,6 +29,12 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
     public static IEnumerable<LogOffset> LogsOf(TopicImage topic, SavedTopic? saved = null) =>
         LogsOf(topic, index => saved?.Partitions.ElementAtOrDefault(index)?.EndOffset ?? 0);
 
+    /// <summary>
+    /// Returns the offset up to which a sync point allows compaction. A promotion aborts the transactions that are open in the point, so
+    /// their records must not supersede older values, even after their commit markers have been copied.
+    /// </summary>
+    public static long FinalOffsetOf(SavedPartition saved) => Math.Min(saved.EndOffset, saved.StableOffset);
+
     /// <summary>Describes logs. It omits those whose leader is missing or does not respond, instead of throwing.</summary>
     public async Task<LogStates> DescribeAsync(IEnumerable<LogOffset> logs, bool withEpochs = false)
     {

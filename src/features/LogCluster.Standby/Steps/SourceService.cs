@@ -38,6 +38,14 @@ internal sealed class SourceService(StandbyContext node)
             topic.Partitions.ForEach(saved => saved.LeaderEpoch = image.Topics[topic.Name].Partitions[saved.Index].LeaderEpoch.Value);
         }
 
+        // A backup omits this setting, but a promotion must not resume the retention of a restored topic.
+        point.Metadata.AddRange(
+            SavedMetadata.Encode(
+                from topic in point.Topics
+                where image.RestoreSourceOf(topic.Name) is not null
+                select ConfigResource.Topic(topic.Name).ToRecord(MetadataImage.RestoreSourceKey, "standby")
+            )
+        );
         var ids = point.Topics.Select(topic => topic.Id).ToHashSet();
         point.Positions.RemoveAll(position => !selection.Selects(position.Topic));
         point.Shares.RemoveAll(share => !ids.Contains(share.TopicId));

@@ -23,8 +23,8 @@ public sealed class StandbyAppends
         (_partition, _core, _lock, _context, _removals) = (partition, core, partitionLock, context, new(partition.Log, context));
 
     /// <summary>
-    /// The end offset of the sync point. A promotion may truncate later records, so compaction and tiered storage must not touch them.
-    /// It is 0 from a restart until the next sync point.
+    /// The last stable offset of the sync point. A promotion may abort or truncate later records, so compaction and tiered storage must not
+    /// touch them. It is 0 from a restart until the next sync point.
     /// </summary>
     public long SyncedOffset
     {

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Replication;
 using LogCluster.Rules;
@@ -208,7 +209,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             decision.Apply(GroupRecords.Group(groupId, RocketMqMembership.RecordOf([], generation: 1, decision.TimestampMs)));
         foreach (var one in positions)
         {
-            var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.TimestampMs, null, one.TopicId);
+            var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.TimestampMs, null, one.TopicId)
+            {
+                // A RocketMQ consumer brings its position from the source, where it may have passed lost records. A reset moves it back.
+                ReplacedUnderHold = one.IsRocketMq && decision.Image.IsStandbyCopy(one.Partition.Topic) ? one.Offset : null,
+            };
             var (topic, partition) = one.Partition;
             decision.Write(
                 one.Offset < 0

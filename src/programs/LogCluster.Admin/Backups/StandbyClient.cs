@@ -67,7 +67,14 @@ public sealed class StandbyClient(Cluster cluster)
                 break;
             onProgress(report);
             await Task.Delay(PollPause, cluster.Time, cancellation);
-            report = await DescribeAsync();
+            try
+            {
+                report = await DescribeAsync();
+            }
+            catch (Exception e) when (e is AdminException or IOException)
+            {
+                throw new AdminException($"{e.Message} The promotion continues when the cluster recovers; check its status then.");
+            }
         }
 
         return report.State.Promotion?.RequestId == started.State.Promotion?.RequestId

@@ -135,6 +135,7 @@ internal static class StandbyCommands
     private static LogctlCommand Failover(CommonOptions common)
     {
         var force = Force("Promote although the source still accepts writes, as in a drill, or without a sync point.");
+        var gap = Parameter.WithValue<int?>("--offset-gap", "N", "Leave N offsets unused, for consumers that cannot detect lost records.");
         var command = new LogctlCommand(
             "failover",
             "Promote this cluster from its last sync point, without the source.",
@@ -142,11 +143,18 @@ internal static class StandbyCommands
         )
         {
             force,
+            gap,
         };
         return WithRequest(
             command,
             common,
-            context => new() { Command = StandbyCommand.Failover, Force = context.Get(force) },
+            context =>
+                new()
+                {
+                    Command = StandbyCommand.Failover,
+                    Force = context.Get(force),
+                    OffsetGap = context.Get(gap) ?? 0,
+                },
             StandbyOutput.ShowPromotion
         );
     }

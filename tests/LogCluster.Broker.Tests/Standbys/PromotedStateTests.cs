@@ -1,0 +1,98 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Backups;
+using LogCluster.Broker.Tests.RocketMq;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Protocol;
+using LogCluster.RocketMq.Wire;
+using LogCluster.Simulation.RocketMq;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Standbys;
+
+public sealed class PromotedStateTests
+{
+    [Fact]
+    public void With_an_offset_gap_a_consumer_without_epochs_skips_no_new_record() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                await west.FollowAsync(east);
+                var started = await west.ExecuteAsync(
+                    new()
+                    {
+                        Command = StandbyCommand.Failover,
+                        Force = true,
+                        OffsetGap = 1_000_000_000,
+                    }
+                );
+                Assert.Empty((await west.AwaitPromotionAsync(started)).Problems);
+                await east.FillAsync(10, 15);
+                await west.FillAsync(20, 30);
+
+                Assert.Equal(ValuesOf(20, 30), await west.ReadAsync(offset: 15));
+                Assert.Equal(5, (await east.FollowAsync(west)).Topics.Single().DiscardedOffsets);
+            }
+        );
+
+    [Fact]
+    public void A_RocketMQ_consumer_that_has_read_lost_messages_returns_to_its_committed_offset() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                using var before = await east.OpenRocketMqAsync(1);
+                await before.HeartbeatAsync("g", Name).ExpectAsync();
+                await before.CommitAsync("g", Name, 8);
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await west.FillAsync(20, 30);
+
+                using var after = await west.OpenRocketMqAsync(1);
+                await after.CommitAsync("g", Name, 15);
+                Assert.Equal("8", (await after.PullAsync("g", Name, 15).ExpectAsync(ResponseCode.OffsetMoved))["nextBeginOffset"]);
+            },
+            count: 1,
+            RocketMqClient.Listener
+        );
+
+    [Fact]
+    public void The_retention_of_a_restored_topic_stays_paused()
+    {
+        using var east = BackedUpCluster.WithBackup(1);
+        using var west = east.Peer(1, ("logcluster.backup.url", ""));
+        east.Run(async () =>
+        {
+            await east.CreatePlainAsync();
+            await east.FillAsync(0, 10);
+            await east.BackUpAsync();
+            await east.RestoreAsync(BackedUpCluster.TopicNamed(Name, "copy"));
+            await west.FollowAsync(east);
+            await west.PromoteAsync();
+
+            Assert.Equal(["copy"], west.Image.Topics.Keys.Where(topic => west.Image.RestoreSourceOf(topic) is not null));
+        });
+    }
+
+    [Fact]
+    public void The_exchanges_that_lead_to_an_excluded_queue_remain() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await (await east.OpenAmqpAsync(1)).DeclareAsync("jobs");
+                var channel = await west.OpenAmqpAsync(1);
+                await channel.DeclareExchangeAsync("first", "fanout");
+                await channel.DeclareExchangeAsync("second", "fanout");
+                await channel.CallAsync("exchange.bind", "second", "first");
+                await channel.BindAsync(await channel.DeclareAsync("own"), "second");
+                await west.FollowAsync(east, new() { Exclude = ["own*"], Force = true });
+                await west.PromoteAsync();
+
+                channel = await west.OpenAmqpAsync(1);
+                await channel.PublishAsync("first", "", "routed");
+                Assert.Equal(["routed"], await channel.DrainAsync("own"));
+            }
+        );
+}
