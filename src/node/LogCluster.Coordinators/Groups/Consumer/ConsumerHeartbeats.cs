@@ -37,8 +37,10 @@ internal static class ConsumerHeartbeats
             MemberEpoch = member.Epoch,
             HeartbeatIntervalMs = group.HeartbeatIntervalMs(member, decision.ConfigOf(group.Id).ConsumerHeartbeatIntervalMs),
         };
+        var mayHaveMoved = group.Activity.OnHeartbeatIn(decision.Image.Standby.Epoch, member.Id);
         if (
-            !member.HasAssignmentOf(before)
+            mayHaveMoved
+            || !member.HasAssignmentOf(before)
             || decision.Settings.MemberRules.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch)
         )
             response.Assignment = new() { TopicPartitions = member.Assigned.Keys.ByTopic(TopicOf) };

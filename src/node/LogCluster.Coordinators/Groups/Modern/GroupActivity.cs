@@ -9,6 +9,7 @@ namespace LogCluster.Coordinators.Groups.Modern;
 internal sealed class GroupActivity
 {
     private readonly Dictionary<(string MemberId, MemberTimeout Kind), HostTimer> _timers = [];
+    private (long StandbyEpoch, HashSet<string> Members)? _seen;
 
     /// <summary>Whether the group was deleted or converted to another group type. Late background results must not recreate it.</summary>
     public bool HasEnded { get; private set; }
@@ -18,6 +19,19 @@ internal sealed class GroupActivity
 
     /// <summary>The offset of the last image in which the topics of the group were checked.</summary>
     public long CheckedImageOffset { get; set; } = -1;
+
+    /// <summary>
+    /// Records a heartbeat, and returns whether it is the member's first since the standby role changed. The member may return from the
+    /// other cluster with the same member epoch, but with that cluster's assignment and topic ids.
+    /// </summary>
+    public bool OnHeartbeatIn(long standbyEpoch, string memberId)
+    {
+        if (standbyEpoch == 0)
+            return false;
+        if (_seen?.StandbyEpoch != standbyEpoch)
+            _seen = (standbyEpoch, new(StringComparer.Ordinal));
+        return _seen.Value.Members.Add(memberId);
+    }
 
     public HostTimer? Find(string memberId, MemberTimeout kind) => _timers.GetValueOrDefault((memberId, kind));
 
@@ -35,6 +49,7 @@ internal sealed class GroupActivity
 
     public void CancelAll(string memberId)
     {
+        _seen?.Members.Remove(memberId);
         foreach (var kind in Enum.GetValues<MemberTimeout>())
             Cancel(memberId, kind);
     }

@@ -74,7 +74,13 @@ internal static class ShareHeartbeats
             MemberEpoch = member.Epoch,
             HeartbeatIntervalMs = group.HeartbeatIntervalMs(member, decision.ConfigOf(group.Id).ShareHeartbeatIntervalMs),
         };
-        if (request.SubscribedTopicNames is not null || request.MemberEpoch != before.Epoch || !member.Assigned.Equals(before.Assigned))
+        var mayHaveMoved = group.Activity.OnHeartbeatIn(decision.Image.Standby.Epoch, member.Id);
+        if (
+            mayHaveMoved
+            || request.SubscribedTopicNames is not null
+            || request.MemberEpoch != before.Epoch
+            || !member.Assigned.Equals(before.Assigned)
+        )
             response.Assignment = new()
             {
                 TopicPartitions = member.Assigned.ByTopic(
