@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.RocketMq;
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Protocol;
 using LogCluster.RocketMq.Wire;
@@ -93,6 +94,69 @@ public sealed class PromotedStateTests
                 channel = await west.OpenAmqpAsync(1);
                 await channel.PublishAsync("first", "", "routed");
                 Assert.Equal(["routed"], await channel.DrainAsync("own"));
+            }
+        );
+
+    [Fact]
+    public void A_member_that_returns_to_the_former_primary_receives_its_assignment_again() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                using var kafka = await east.ConnectAsync(1);
+                await kafka.FindCoordinatorAsync("g");
+                var heartbeat = new ShareGroupHeartbeatRequest
+                {
+                    GroupId = "g",
+                    MemberId = "m",
+                    SubscribedTopicNames = [Name],
+                };
+                for (var count = 0; count < 5; count++, await east.Delay(TimeSpan.FromSeconds(1)))
+                    heartbeat.MemberEpoch = (await kafka.CallAsync(heartbeat, version: 1)).MemberEpoch;
+                heartbeat.SubscribedTopicNames = null;
+                await west.FollowAsync(east);
+                await west.PromoteAsync();
+                await east.FollowAsync(west);
+                await east.PromoteAsync();
+
+                Assert.Single((await kafka.CallAsync(heartbeat, version: 1)).Assignment!.TopicPartitions);
+                Assert.Null((await kafka.CallAsync(heartbeat, version: 1)).Assignment);
+            }
+        );
+
+    [Fact]
+    public void A_topic_is_not_copied_without_the_exchange_that_delivers_to_it() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                var create = Requests.CreateTopic("delays", 1);
+                create.Topics[0].Configs =
+                [
+                    new() { Name = "exchange.type", Value = "fanout" },
+                    new() { Name = "exchange.bindings", Value = Name },
+                ];
+                await (await east.ConnectAsync(1)).CallAsync(create, Requests.CreateTopicsVersion);
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east), Include = [Name] }, "exchange delays");
+            }
+        );
+
+    [Fact]
+    public void A_standby_without_memory_for_the_definitions_is_not_ready() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                var channel = await east.OpenAmqpAsync(1);
+                await channel.DeclareAsync("jobs");
+                await west.FollowAsync(east);
+                await west.End(1);
+                west.Limits = west.Limits with { MemoryBytes = 64 << 20 };
+                await west.Begin(1);
+                for (var number = 0; number < 100; number++)
+                    await channel.BindAsync("jobs", "amq.headers", arguments: new() { ["key"] = $"{number}".PadRight(20_000) });
+                await west.Delay(TimeSpan.FromSeconds(10));
+
+                await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Switchover }, "more memory");
             }
         );
 }

@@ -123,7 +123,8 @@ public sealed class PromotionTests
                 await east.FillAsync(5, 15);
 
                 Assert.True(
-                    (await west.FollowAsync(east)).Topics is [{ CommonOffsets: 5, DiscardedOffsets: 3, LagOffsets: 10, Problem: "" }]
+                    (await west.FollowAsync(east, new() { Force = true })).Topics
+                        is [{ CommonOffsets: 5, DiscardedOffsets: 3, LagOffsets: 10, Problem: "" }]
                 );
                 await west.Begin(3);
                 await west.UntilAsync(() => west.LogOf(3).LogEndOffset == 15);

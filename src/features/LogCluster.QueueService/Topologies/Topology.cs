@@ -77,6 +77,9 @@ internal sealed class Topology(bool routes = false)
             ? MemoryBudget.RoomOf(_bytesByUser.GetValueOrDefault(user), limitBytes - MemoryBytes) >= 0
             : MemoryBytes <= limitBytes;
 
+    /// <summary>Returns the part of a pool for definitions. The rest is for channels, without which no client could delete any.</summary>
+    public static long ShareOf(long poolBytes) => poolBytes / 8 * 7;
+
     public Destination? Find(Uuid id) => _destinations.GetValueOrDefault(id);
 
     public AmqpExchange? FindExchange(string virtualHost, string name) => _exchanges.GetValueOrDefault((virtualHost, name));

@@ -266,8 +266,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 
     private ChangeResult? Create(Uuid id, string owner, IMessage value)
     {
-        // The last eighth stays for channels, without which no client could delete anything.
-        if (!State.HasRoom(owner, node.Budgets.AmqpObjects.CurrentLimitBytes / 8 * 7))
+        if (!State.HasRoom(owner, Topology.ShareOf(node.Budgets.AmqpObjects.CurrentLimitBytes)))
             return Refusal(ReplyCode.PreconditionFailed, "the nodes have no memory for more exchanges, queues and bindings");
         Write(id, value);
         return null;

@@ -21,6 +21,14 @@ internal sealed class IndexedPoint(SyncPoint sync)
 
     public Selection Selection => field ??= new(Everything, sync.Point);
 
+    /// <summary>The settings that pause the retention of restored topics, by topic. The selection omits them.</summary>
+    private ILookup<string, ConfigRecord> Pauses =>
+        field ??= sync
+            .Point.Metadata.Select(MetadataRecordCodec.Read)
+            .OfType<ConfigRecord>()
+            .Where(setting => setting.Name == MetadataImage.RestoreSourceKey)
+            .ToLookup(setting => setting.ResourceName, StringComparer.Ordinal);
+
     public SavedTopic? Find(string topic) => _topics.GetValueOrDefault(topic);
 
     /// <summary>
@@ -47,7 +55,7 @@ internal sealed class IndexedPoint(SyncPoint sync)
     public List<ConfigRecord> SettingsOf(SavedTopic topic, MetadataImage image, NodeConfig config)
     {
         var resource = ConfigResource.Topic(topic.Name);
-        var saved = Selection.Settings[resource].ToList();
+        var saved = Selection.Settings[resource].Concat(Pauses[topic.Name]).ToList();
         // Turning tiered storage off would delete remote records, which the source may still have on its disks.
         var keepsTiering =
             !BucketSettings.IsServed(config)

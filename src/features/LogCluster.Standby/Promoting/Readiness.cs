@@ -65,7 +65,10 @@ internal sealed class Readiness(StandbyContext node, StandbyState state, PointSt
         if (stored.Sync.Point.Definitions is [])
             return;
         var topology = await Definitions.FindTopologyAsync(node.Backup);
-        report.Problems.AddRange(new StaleTopology(node, state, PromotionPlanner.Plan(node, assessment), topology).FindConflicts());
+        var definitions = new StaleTopology(node, state, PromotionPlanner.Plan(node, assessment), topology);
+        report.Problems.AddRange(definitions.FindConflicts());
+        if (!definitions.HasRoom())
+            report.Problems.Add("The source's queues, exchanges and bindings require more memory than the nodes of this cluster have.");
     }
 
     private bool HasSamePatterns(SyncPoint point) =>

@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 using LogCluster.Standby.Following;
@@ -20,6 +21,9 @@ internal sealed class SetupChecks(StandbyContext node, StandbyState state, Index
             var pattern in point.Sync.Include.Where(pattern => !point.Topics.Exists(topic => BackupKeys.Matches([pattern], topic.Name)))
         )
             yield return $"--include {Excerpt.Of(pattern)} selects no topic that the source user may describe. Start with other patterns.";
+        foreach (var exchange in FindOmittedExchanges())
+            yield return $"The exchange {exchange} delivers to a copied topic, but is not copied. "
+                + "Start with --include or --exclude for it.";
         if (!point.Sync.FencedBy.IsZero)
             yield return "Another switchover has fenced the source, so it lacks the latest writes. Follow the current primary instead.";
     }
@@ -37,4 +41,14 @@ internal sealed class SetupChecks(StandbyContext node, StandbyState state, Index
         foreach (var note in point.Sync.Notes)
             yield return note;
     }
+
+    /// <summary>Returns the exchanges whose waiting messages a promotion would lose, unless the operator has excluded them.</summary>
+    private IEnumerable<string> FindOmittedExchanges() =>
+        from setting in point.Selection.Metadata.OfType<ConfigRecord>()
+        where setting is { ResourceType: ConfigResource.TopicType, Name: ExchangeSettings.BindingsKey }
+        where
+            !StandbyTopics.Selects(setting.ResourceName, point.Sync.Include, exclude: [])
+            && !BackupKeys.Matches(point.Sync.Exclude, setting.ResourceName)
+        where ExchangeSettings.TargetsOf(setting.Name, setting.Value).Any(target => point.Find(target) is not null)
+        select setting.ResourceName;
 }

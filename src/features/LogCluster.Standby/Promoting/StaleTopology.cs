@@ -1,4 +1,5 @@
 using LogCluster.Backup.Restoring;
+using LogCluster.Core.Buffers;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Steps;
@@ -35,6 +36,19 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
             where !new TopologyComparison(plan, node.Image, topology).Has(policy) && OwnQueues.Exists(new AmqpPolicy(policy).Claims)
             select $"The source's policy {policy.Name} would change a queue of this cluster. Create the policy here, or delete that queue.",
         ];
+
+    /// <summary>Estimates whether the definitions fit into this node's memory, if one user owns them all.</summary>
+    public bool HasRoom()
+    {
+        var bytes =
+            plan.Queues.Sum(queue => Saved[queue.Saved.Id].MemoryBytes)
+            + plan.Contents.Exchanges.Sum(exchange => exchange.MemoryBytes)
+            + plan.Contents.Bindings.Sum(binding => new AmqpBinding(binding).MemoryBytes);
+        return MemoryBudget.RoomOf(
+                bytes,
+                Topology.ShareOf(node.Backup.RequireQueueService().Frontend.Node.Budgets.AmqpObjects.LimitBytes) - bytes
+            ) >= 0;
+    }
 
     /// <summary>Removes the stale definitions. Throws <see cref="IOException"/> until their groups are free too.</summary>
     public async Task RemoveAsync()
