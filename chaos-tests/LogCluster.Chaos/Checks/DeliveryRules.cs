@@ -5,6 +5,9 @@ namespace LogCluster.Chaos.Checks;
 /// <summary>The guarantees of a queue and of an exchange.</summary>
 internal static class DeliveryRules
 {
+    /// <summary>The time in which an exchange records that it has delivered a message.</summary>
+    private const int ProgressDelayMsMax = 1_000;
+
     public static IEnumerable<string> OfQueue(History history) =>
         history
             .Of<QueueDrained>()
@@ -29,7 +32,7 @@ internal static class DeliveryRules
             var broken = arrivals[message.Value].ToList() switch
             {
                 [] when message.IsOwed => "is lost",
-                [_, _, ..] => "arrived twice",
+                [_, _, ..] times when !times.SkipLast(1).All(MayRepeat) => "arrived twice",
                 [_] when hasOneClock && message.IsCancelled => "arrived although it was cancelled in time",
                 [var atMs] when hasOneClock && atMs < message.DueMs => "arrived early",
                 _ => null,
@@ -37,5 +40,8 @@ internal static class DeliveryRules
             if (broken is not null)
                 yield return $"{message.Value} {broken}";
         }
+
+        // The fence of a switchover may separate a delivery from the record of its progress, so the new primary repeats it.
+        bool MayRepeat(long atMs) => history.Of<SwitchedOver>().Any(one => atMs >= one.StartMs - ProgressDelayMsMax && atMs <= one.EndMs);
     }
 }
