@@ -46,6 +46,7 @@ public sealed class RabbitImageTests : IDisposable
     [InlineData("rabbitmq.conf", "listeners.ssl.default = 5671", "ssl_options.certfile")]
     [InlineData("rabbitmq.conf", "ssl_options.crl_check = true", "ssl_options.crl_check")]
     [InlineData("rabbitmq.conf", "auth_mechanisms.1 = EXTERNAL", "EXTERNAL")]
+    [InlineData("rabbitmq.conf", "default_queue_type = qourum", "must be classic or quorum")]
     [InlineData("rabbitmq.conf", "defualt_pass = secret", "not a known")]
     [InlineData("rabbitmq.conf", "listeners.tcp = none", "listeners.tcp")]
     [InlineData("rabbitmq.conf", "loopback_users.guest = true", "loopback_users.guest")]

@@ -125,6 +125,8 @@ public sealed class RemediesTests
         );
         Assert.Equal("Trim clicks; ShowBroker 2", ButtonsOf(full));
         Assert.Contains("logctl topics trim clicks", FindingText.Of(full), StringComparison.Ordinal);
+        Assert.Equal("Trim orders; ShowBroker 2", ButtonsOf(full with { QueueTopics = ["clicks"] }));
+        Assert.Equal("ShowBroker 2", ButtonsOf(full with { Disk = full.Disk with { TotalBytes = 10_000 } }));
     }
 
     [Fact]

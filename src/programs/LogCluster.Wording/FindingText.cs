@@ -78,7 +78,7 @@ public static class FindingText
                 + (
                     f.LargestTopic is { } largest
                         ? $"; enlarge the disk, or delete old records of its largest topic: logctl topics trim {largest} --to 1h"
-                        : ""
+                        : $"; its logs use {Units.Size(f.Disk.LogBytes)}"
                 ),
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Health;
+using LogCluster.Broker.Tests.Backups;
 using LogCluster.Core.Security;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
@@ -84,5 +85,24 @@ public sealed class QueueHealthTests() : RabbitUserFixture(("logcluster.diagnosi
             checks = await HealthReport.RunAsync(admin, diskPercentMax: 100, CancellationToken.None);
         });
         return checks;
+    }
+
+    [Fact]
+    public void Clients_are_not_reported_as_served_while_their_disk_is_full()
+    {
+        using var cluster = BackedUpCluster.WithBackup(1);
+        cluster.Run(async () =>
+        {
+            await (await cluster.OpenAmqpAsync(1)).DeclareAsync("jobs");
+            var disk = cluster.Machine(1).Disk;
+            disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 1_000_000;
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            using var admin = cluster.OpenAdmin(1);
+
+            var checks = await HealthReport.RunAsync(admin, diskPercentMax: 0, CancellationToken.None);
+
+            Assert.IsType<Finding.PartitionsUnusable>(Assert.Single(checks[0].Problems));
+            Assert.Equal(["jobs-queue"], checks.SelectMany(check => check.Problems).OfType<Finding.DiskFull>().Single().QueueTopics);
+        });
     }
 }

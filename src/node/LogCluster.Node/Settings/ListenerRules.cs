@@ -123,7 +123,8 @@ internal static class ListenerRules
                 yield return $"This node has cluster settings, but no controllers. List them in {Keys}.";
             if (ZooKeeperSettings.AreGiven(config) && !ZooKeeperSettings.DescribeSingleBroker(config))
             {
-                yield return "zookeeper.connect is not supported: the nodes themselves are the controllers. For a single node, remove it. "
+                yield return "zookeeper.connect is not supported: the nodes themselves are the controllers. For a single node, remove it, "
+                    + "or set broker.id=1 and offsets.topic.replication.factor=1. "
                     + $"A cluster of several nodes requires {Keys} instead.";
             }
 

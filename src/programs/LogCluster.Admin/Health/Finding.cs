@@ -120,11 +120,17 @@ public abstract record Finding
 
     public sealed record DiskFull(LogDirectoryInfo Disk) : Finding
     {
-        /// <summary>The user topic that occupies most of the disk; null if none has records.</summary>
+        /// <summary>The topics of AMQP queues, which cannot be trimmed.</summary>
+        public IReadOnlyList<string> QueueTopics { get; init; } = [];
+
+        /// <summary>The user topic that occupies most of the disk; null if a trim of none would free a hundredth of it.</summary>
         public string? LargestTopic =>
             Disk
                 .Logs.Where(log => log.Bytes > 0 && !log.Partition.Topic.StartsWith("__", StringComparison.Ordinal))
                 .GroupBy(log => log.Partition.Topic, StringComparer.Ordinal)
+                .Where(logs =>
+                    logs.Sum(log => log.Bytes) >= Disk.TotalBytes / 100 && !QueueTopics.Contains(logs.Key, StringComparer.Ordinal)
+                )
                 .MaxBy(logs => logs.Sum(log => log.Bytes))
                 ?.Key;
     }

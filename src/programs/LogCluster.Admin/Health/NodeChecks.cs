@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
@@ -154,7 +155,7 @@ public static class NodeChecks
             if (directory.HasFailed)
                 problems.Add(new Finding.DiskFailed(directory));
             else if (directory.UsedPercent > percentMax)
-                problems.Add(new Finding.DiskFull(directory));
+                problems.Add(new Finding.DiskFull(directory) { QueueTopics = await FindQueueTopicsAsync(admin, directory) });
             if (directory.Logs.Where(log => log.WasTruncated).Select(log => log.Partition).ToList() is [_, ..] truncated)
                 problems.Add(new Finding.LogsTruncated(directory.Broker, truncated));
             if (directory.Logs.Where(log => log.IsRefetching).Select(log => log.Partition).ToList() is [_, ..] refetching)
@@ -191,5 +192,11 @@ public static class NodeChecks
         }
 
         return (expiries.Count == 0 ? null : new Finding.CertificatesValid(expiries.Min()), problems);
+    }
+
+    private static async Task<List<string>> FindQueueTopicsAsync(AdminClient admin, LogDirectoryInfo directory)
+    {
+        var topics = directory.Logs.Select(log => log.Partition.Topic).Distinct(StringComparer.Ordinal);
+        return [.. (await admin.Configs.ReadTopicsAsync(topics, "amqp.queue.id").IfAllowedAsync() ?? []).Select(setting => setting.Topic)];
     }
 }

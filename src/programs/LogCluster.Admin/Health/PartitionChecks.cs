@@ -8,6 +8,9 @@ namespace LogCluster.Admin.Health;
 /// </summary>
 internal static class PartitionChecks
 {
+    /// <summary>The free space below which a LogCluster directory rejects writes.</summary>
+    private const long FreeBytesMin = 4 << 20;
+
     /// <summary>Checks how partition failures affect clients. The other checks report the causes.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> ClientsAsync(AdminClient admin)
     {
@@ -18,7 +21,11 @@ internal static class PartitionChecks
         // Only a controller can remove a silent replica from an ISR, and until then no record with acks=all is committed.
         var isStuck = unreachable.Count > 0 && !await admin.Cluster.HasControllerAsync();
         var stuck = places.Where(place => isStuck && place.Info.InSync.Any(unreachable.Contains));
-        var unwritable = unreadable.Union(stuck).Union(await BelowMinimumAsync(admin, places, unreachable)).Count();
+        var unwritable = unreadable
+            .Union(stuck)
+            .Union(await OnFullDisksAsync(admin, places))
+            .Union(await BelowMinimumAsync(admin, places, unreachable))
+            .Count();
         // Before there are partitions, all that clients need are the brokers.
         if (places.Count == 0 && unreachable.Count > 0)
             return (null, [new Finding.BrokersUnreachable(unreachable.Count, (await admin.Cluster.DescribeAsync([])).Brokers.Count)]);
@@ -98,6 +105,23 @@ internal static class PartitionChecks
     /// <summary>Reports the partition reassignments in progress. The summary is null if there are none.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> MovesAsync(AdminClient admin) =>
         (await FindMovesAsync(admin) is [_, ..] moves ? new Finding.Moving([.. moves.Select(move => move.Partition)]) : null, []);
+
+    private static async Task<List<PartitionPlace>> OnFullDisksAsync(AdminClient admin, List<PartitionPlace> places)
+    {
+        try
+        {
+            var full = (await admin.Directories.DescribeAsync())
+                .Where(directory => directory.FreeBytes is >= 0 and < FreeBytesMin)
+                .SelectMany(directory => directory.Logs, (directory, log) => (directory.Broker, log.Partition))
+                .ToHashSet();
+            return places.FindAll(place => full.Contains((place.Info.Leader, place.Id)));
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            // The check of the disks reports this failure.
+            return [];
+        }
+    }
 
     private static async Task<List<PartitionPlace>> BelowMinimumAsync(
         AdminClient admin,

@@ -103,6 +103,8 @@ internal sealed partial class RabbitImage
             throw new BrokerConfigurationException(
                 $"{unknown.Origin} is not a known RabbitMQ setting. Correct its spelling, or remove it."
             );
+        if (_unserved.Find(setting => setting is { IsFromConf: true, Key: "default_queue_type" }) is { } type)
+            throw new BrokerConfigurationException($"{type.Origin} must be classic or quorum.");
         var discovery = _unserved.FindAll(setting => RabbitKeys.EffectOf(setting) == RabbitEffect.Clusters);
         if (discovery.Count > 0 && !Array.Exists(QuorumKeys, IsGiven))
             throw new BrokerConfigurationException(RabbitClusterAdvice.For(discovery));
