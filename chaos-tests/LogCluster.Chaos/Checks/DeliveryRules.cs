@@ -15,7 +15,7 @@ internal static class DeliveryRules
                 QueueApplication.Violations(
                     end.Values,
                     history.Of<Delivered>().Select(one => (one.Record, one.IsConfirmed)),
-                    end.DeadLetters,
+                    WithoutRepeats(end.DeadLetters, history.Of<SwitchedOver>().Count()),
                     isOrdered: true
                 )
             );
@@ -44,4 +44,10 @@ internal static class DeliveryRules
         // The fence of a switchover may separate a delivery from the record of its progress, so the new primary repeats it.
         bool MayRepeat(long atMs) => history.Of<SwitchedOver>().Any(one => atMs >= one.StartMs - ProgressDelayMsMax && atMs <= one.EndMs);
     }
+
+    /// <summary>Each switchover may send the dead letter again that was in flight at its fence. More repeats remain violations.</summary>
+    private static IEnumerable<string> WithoutRepeats(IReadOnlyCollection<string> letters, int switchoverCount) =>
+        letters.Distinct(StringComparer.Ordinal).ToList() is var distinct && letters.Count - distinct.Count <= switchoverCount
+            ? distinct
+            : letters;
 }
