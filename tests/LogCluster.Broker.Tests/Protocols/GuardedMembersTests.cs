@@ -43,7 +43,7 @@ public sealed class GuardedMembersTests
         ["TopicService"] = ["AddPartitionsAsync", "CreateAsync", "CreateMissingAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
-        ["QueueFrontend"] = ["Connections", "Isolation", "Node", "Topology"],
+        ["QueueFrontend"] = ["Connections", "ExchangeMeters", "Isolation", "Node", "Topology"],
         ["WriterTable"] = [],
         ["NodeLinks"] = [],
         ["LeaderSession"] = [],
