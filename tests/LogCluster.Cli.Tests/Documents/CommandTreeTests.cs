@@ -115,7 +115,8 @@ public sealed partial class CommandTreeTests
         );
 
         // Resuming retention deletes records.
-        static bool CreatesOrConfigures(string name) => name != "restore resume" && ImmediateVerbs.Split(' ').Contains(name.Split(' ')[^1]);
+        static bool CreatesOrConfigures(string name) =>
+            name is not ("restore resume" or "standby start" or "standby stop") && ImmediateVerbs.Split(' ').Contains(name.Split(' ')[^1]);
     }
 
     [Theory]

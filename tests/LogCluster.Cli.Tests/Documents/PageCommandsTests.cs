@@ -22,6 +22,9 @@ public sealed partial class PageCommandsTests : IDisposable
         "tar xzf logcluster-VERSION-linux-x64.tar.gz",
         "logcluster-VERSION-linux-x64/bin/logcluster",
         "export PATH=\"$PWD/artifacts/server:$PWD/artifacts/logctl:$PATH\"",
+        // They need a secured Kafka cluster. KafkaSourceTests and SecuredStandbyTests run such commands.
+        "logctl standby start kafka.example.com:9096 --source-config kafka.properties --exclude '_*' --throttle 50MB",
+        "logctl standby status --wait 12h",
         // It needs Kubernetes.
         "kubectl port-forward mine-0 9192",
         // They need an engine for containers, where "make image-test" loads and runs the images.
@@ -149,6 +152,7 @@ public sealed partial class PageCommandsTests : IDisposable
         [
             .. UserPages
                 .Commands.Except(NotRun, StringComparer.Ordinal)
+                .Except(NotRun, StringComparer.Ordinal)
                 .Where(line => programs.Contains(BeforeProgram().Replace(line, "").Split(' ')[0], StringComparer.Ordinal)),
         ];
 

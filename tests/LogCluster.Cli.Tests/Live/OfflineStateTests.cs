@@ -82,13 +82,16 @@ public sealed class OfflineStateTests
         ["/api/transactions"] = [Copier, NoTransactions],
     };
 
-    /// <summary>These need a connection, a schema registry, or the log of a queue, which the temporary one of this test lacks.</summary>
+    /// <summary>
+    /// These need a connection, a backup, a schema registry, or the log of a queue, which the temporary one of this test lacks.
+    /// </summary>
     private static readonly string[] UntriedPages =
     [
         "/api/connections/closing",
         "/api/queue/messages",
         "/api/queue/emptying",
         "/api/queue/redrive",
+        "/api/restore",
         "/api/schema",
     ];
 
@@ -190,7 +193,7 @@ public sealed class OfflineStateTests
             : page == "/api/group" ? Workers
             : Readers;
         return $"{path}?name={name}&id={(area == "transactions" ? Copier : "later")}&startedMs={startedMs}"
-            + "&partition=0&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F";
+            + "&partition=0&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F&count=2&scope=Topic";
     }
 
     private static string NameOn(int partition, string stem) =>
