@@ -123,8 +123,7 @@ public sealed class PromotionTests
                 await east.FillAsync(5, 15);
 
                 Assert.True(
-                    (await west.FollowAsync(east, new() { Force = true })).Topics
-                        is [{ CommonOffsets: 5, DiscardedOffsets: 3, LagOffsets: 10, Problem: "" }]
+                    (await west.FollowAsync(east)).Topics is [{ CommonOffsets: 5, DiscardedOffsets: 3, LagOffsets: 10, Problem: "" }]
                 );
                 await west.Begin(3);
                 await west.UntilAsync(() => west.LogOf(3).LogEndOffset == 15);
@@ -180,7 +179,10 @@ public sealed class PromotionTests
             {
                 await east.CreatePlainAsync();
                 await west.FollowAsync(east);
-                await west.PromoteAsync(command);
+                if (command == StandbyCommand.Failover)
+                    await east.ExecuteAsync(new() { Command = StandbyCommand.Fence });
+                await west.AwaitPromotionAsync(await west.ExecuteAsync(new() { Command = command }));
+                await east.ExecuteAsync(new() { Command = StandbyCommand.Unfence });
                 await west.FillAsync(0, 3);
                 await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
             }

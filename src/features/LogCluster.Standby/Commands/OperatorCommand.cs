@@ -77,6 +77,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         next.Promotion = new()
         {
             RequestId = request.RequestId,
+            IsForced = request.Force,
             OffsetGap = request.OffsetGap,
             Problems = Promotion.Extend([], Promotion.Explain(blocked)),
         };

@@ -195,10 +195,11 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             && RejoinPlanner.AreRelated(topic, saved, node.Image)
             && topic.Partitions[0].LeaderEpoch.Value > saved.Partitions[0].LeaderEpoch
         );
-        if (isNewer && state.Role != StandbyRole.Fenced && !request.Force && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0))
+        var mayDiscard = request.Force || state is { Role: StandbyRole.Fenced } or { Promotion.IsForced: true };
+        if (isNewer && !mayDiscard && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0))
             throw new InvalidDataException(
                 "this cluster was promoted and has newer records, so it seems to be the primary; run the command in the other cluster, "
-                    + "or add --force to end a drill"
+                    + "or add --force to discard them"
             );
         _report.Topics.AddRange(
             point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))

@@ -39,7 +39,7 @@ internal static class StandbyCommands
             "DURATION",
             "Maximum age of the sync point, or recovery point objective (RPO). Initially 1m."
         );
-        var (options, force) = (new BackupOptions(), Force("Start despite the problems in the preview, or discard the writes of a drill."));
+        var (options, force) = (new BackupOptions(), Force("Start despite the problems in the preview, or discard newer records."));
         options.Throttle.Description = "Throughput limit of each standby broker in bytes/s (50MB), or none.";
         var command = new LogctlCommand(
             "start",
