@@ -5,9 +5,6 @@ namespace LogCluster.Chaos.Checks;
 /// <summary>The guarantees of a queue and of an exchange.</summary>
 internal static class DeliveryRules
 {
-    /// <summary>The time in which an exchange records that it has delivered a message.</summary>
-    private const int ProgressDelayMsMax = 1_000;
-
     public static IEnumerable<string> OfQueue(History history) =>
         history
             .Of<QueueDrained>()
@@ -15,7 +12,7 @@ internal static class DeliveryRules
                 QueueApplication.Violations(
                     end.Values,
                     history.Of<Delivered>().Select(one => (one.Record, one.IsConfirmed)),
-                    WithoutRepeats(end.DeadLetters, history.Of<SwitchedOver>().Count()),
+                    end.DeadLetters,
                     isOrdered: true
                 )
             );
@@ -32,7 +29,7 @@ internal static class DeliveryRules
             var broken = arrivals[message.Value].ToList() switch
             {
                 [] when message.IsOwed => "is lost",
-                [_, _, ..] times when !times.SkipLast(1).All(MayRepeat) => "arrived twice",
+                [_, _, ..] => "arrived twice",
                 [_] when hasOneClock && message.IsCancelled => "arrived although it was cancelled in time",
                 [var atMs] when hasOneClock && atMs < message.DueMs => "arrived early",
                 _ => null,
@@ -40,14 +37,5 @@ internal static class DeliveryRules
             if (broken is not null)
                 yield return $"{message.Value} {broken}";
         }
-
-        // The fence of a switchover may separate a delivery from the record of its progress, so the new primary repeats it.
-        bool MayRepeat(long atMs) => history.Of<SwitchedOver>().Any(one => atMs >= one.StartMs - ProgressDelayMsMax && atMs <= one.EndMs);
     }
-
-    /// <summary>Each switchover may send the dead letter again that was in flight at its fence. More repeats remain violations.</summary>
-    private static IEnumerable<string> WithoutRepeats(IReadOnlyCollection<string> letters, int switchoverCount) =>
-        letters.Distinct(StringComparer.Ordinal).ToList() is var distinct && letters.Count - distinct.Count <= switchoverCount
-            ? distinct
-            : letters;
 }

@@ -144,12 +144,18 @@ internal sealed class CoordinatorSteps(BackupContext node)
         BackupContext.Check(await node.Queues.Coordinator.RestoreAsync(new(share.Group, new(share.TopicId, share.Partition)), state));
     }
 
-    /// <summary>Creates the share group for restored states. A group that has members or another type is not changed.</summary>
+    /// <summary>
+    /// Creates the share group for restored states. A share group with members is not changed. Throws <see cref="InvalidDataException"/> if
+    /// a group of another type has the name.
+    /// </summary>
     public async Task CreateShareGroupAsync(List<SavedShare> shares)
     {
         var partitions = shares.ToDictionary(share => new TopicIdPartition(share.TopicId, share.Partition), _ => ShareState.NoOffset);
-        if (await node.Queues.Groups.AlterOffsetsAsync(shares[0].Group, partitions) is { } fault && fault.Code.IsRetriable())
-            BackupContext.Check(fault.Code);
+        var error = (await node.Queues.Groups.AlterOffsetsAsync(shares[0].Group, partitions))?.Code ?? ErrorCode.None;
+        if (error == ErrorCode.GroupIdNotFound)
+            throw new InvalidDataException("a consumer group has the same name; delete that group");
+        if (error.IsRetriable())
+            BackupContext.Check(error);
     }
 
     public async Task WriteSchemasAsync(RestoreSchemasRequest request)
@@ -168,14 +174,14 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>
-    /// Adapts a queue's saved delivery state to the restored log. In-flight dead letters are resent, because their targets have new ids.
-    /// Every unacknowledged message counts as redelivered, because it may have been delivered after the restore point.
+    /// Adapts a queue's saved delivery state to the restored log. Every unacknowledged message counts as redelivered, because it may have
+    /// been delivered after the restore point.
     /// </summary>
-    private static QueueNotes Translate(QueueNotes saved)
+    private QueueNotes Translate(QueueNotes saved)
     {
         var declared = VersionPrefix.Decode<DeclaredNotes>(saved.Declared);
-        declared?.Outboxes.Clear();
-        declared?.Tails.Clear();
+        if (declared is not null)
+            RestoredShipments.Translate(declared, node.Image);
 
         // A restore aborts open transactions, and the restored cluster may reuse their producer ids.
         declared?.Prepared.Clear();
@@ -185,6 +191,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
             Serial = saved.Serial,
             Dead = saved.Dead,
             WasConsumed = saved.WasConsumed,
+            InFlight = RestoredShipments.Translate(saved.InFlight, node.Image),
             Declared = VersionPrefix.Encode(declared),
         };
     }

@@ -73,7 +73,14 @@ internal sealed class LogRestorer
         if (reservedSchemaId > 0)
             ReserveSchemaId(reservedSchemaId);
         if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
-            RestoredExchange.Rewind(_partition, _epoch, _saved.StateOffset, FindDueTopic(), _node.Exchanges);
+            RestoredExchange.Rewind(
+                _partition,
+                _epoch,
+                _saved.StateOffset,
+                FindDueTopic(),
+                shipment => RestoredShipments.Translate(shipment, _node.Image),
+                _node.Exchanges
+            );
         await WaitForReplicasAsync(EndOffset);
         _partition.Log.Flush();
         if (_saved.StartOffset > 0)

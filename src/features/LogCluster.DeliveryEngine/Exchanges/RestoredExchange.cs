@@ -13,11 +13,19 @@ public static class RestoredExchange
     /// which a restore changes. Safe to retry. Throws <see cref="IOException"/>.
     /// </summary>
     /// <param name="onlyTarget">The current name of the exchange's only target, which the restore may have renamed; or null.</param>
-    public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, string? onlyTarget, ExchangeServices services)
+    /// <param name="translate">Returns a stored shipment with local ids, or null to cancel it.</param>
+    public static void Rewind(
+        Partition partition,
+        LeaderEpoch epoch,
+        long stateOffset,
+        string? onlyTarget,
+        Func<ExchangeState.StoredShipment, ExchangeState.StoredShipment?> translate,
+        ExchangeServices services
+    )
     {
         var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
-        state.Outboxes.ForEach(outbox => outbox.InFlight = null);
+        state.Outboxes.ForEach(outbox => outbox.InFlight = outbox.InFlight is { } shipment ? translate(shipment) : null);
         if (
             onlyTarget is not null
             && state.Outboxes.DistinctBy(outbox => outbox.Topic.TrimEnd(Outbox.SidingMark), StringComparer.Ordinal).Count() == 1

@@ -46,10 +46,8 @@ internal sealed class IndexedPoint(SyncPoint sync)
 
     public bool IsOfQueue(string topic) => Selection.IsOfQueue(ConfigResource.Topic(topic));
 
-    /// <summary>
-    /// Derives the local id of a source queue. It differs in each generation, so a former primary's queue cannot claim the copy.
-    /// </summary>
-    public Uuid LocalIdOf(Uuid queueId) => new(queueId.High ^ sync.Generation.High, queueId.Low ^ sync.Generation.Low);
+    /// <inheritdoc cref="TopicCopy.LocalQueueIdOf"/>
+    public Uuid LocalIdOf(Uuid queueId) => TopicCopy.LocalQueueIdOf(queueId, sync.Generation);
 
     /// <summary>Returns the settings of a topic's copy: those that a restore would use, and those that are local to this cluster.</summary>
     public List<ConfigRecord> SettingsOf(SavedTopic topic, MetadataImage image, NodeConfig config)

@@ -28,6 +28,12 @@ public sealed record TopicCopy(Uuid Generation, Uuid SourceId, CopyPhase Phase, 
     public static string TextOf(string topic, MetadataImage image) =>
         image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(StandbyKeys.Copy, "");
 
+    /// <summary>
+    /// Derives the local id of a source queue. It differs in each generation, so a former primary's queue cannot claim the copy.
+    /// </summary>
+    public static Uuid LocalQueueIdOf(Uuid sourceId, Uuid generation) =>
+        new(sourceId.High ^ generation.High, sourceId.Low ^ generation.Low);
+
     public override string ToString() => $"{Generation}/{SourceId}/{Phase}/{Detail}";
 }
 
