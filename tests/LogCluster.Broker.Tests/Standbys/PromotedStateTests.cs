@@ -86,13 +86,14 @@ public sealed class PromotedStateTests
                 var channel = await west.OpenAmqpAsync(1);
                 await channel.DeclareExchangeAsync("first", "fanout");
                 await channel.DeclareExchangeAsync("second", "fanout");
+                await channel.DeclareExchangeAsync("entry", "direct", new() { ["alternate-exchange"] = "first" });
                 await channel.CallAsync("exchange.bind", "second", "first");
                 await channel.BindAsync(await channel.DeclareAsync("own"), "second");
                 await west.FollowAsync(east, new() { Exclude = ["own*"], Force = true });
                 await west.PromoteAsync();
 
                 channel = await west.OpenAmqpAsync(1);
-                await channel.PublishAsync("first", "", "routed");
+                await channel.PublishAsync("entry", "", "routed");
                 Assert.Equal(["routed"], await channel.DrainAsync("own"));
             }
         );
@@ -121,6 +122,44 @@ public sealed class PromotedStateTests
 
                 Assert.Single((await kafka.CallAsync(heartbeat, version: 1)).Assignment!.TopicPartitions);
                 Assert.Null((await kafka.CallAsync(heartbeat, version: 1)).Assignment);
+            }
+        );
+
+    [Fact]
+    public void A_share_group_whose_name_a_consumer_has_taken_resumes_after_that_group_is_deleted() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                using var source = await east.ConnectAsync(1);
+                await source.FindCoordinatorAsync("g");
+                var start = new AlterShareGroupOffsetsRequest
+                {
+                    GroupId = "g",
+                    Topics = [new() { TopicName = Name, Partitions = [new() { StartOffset = 4 }] }],
+                };
+                await source.CallAsync(start, version: 0);
+                await west.FollowAsync(east, new() { Exclude = ["local"] });
+                using var kafka = await west.ConnectAsync(1);
+                await kafka.CreateTopicAsync("local");
+                await kafka.CommitAsync("g", "local", (0, 0));
+
+                BackedUpCluster.ExpectSentence((await west.TryPromoteAsync(StandbyCommand.Switchover)).Problems, "share group g");
+                await kafka.CallAsync(new DeleteGroupsRequest { GroupsNames = ["g"] }, version: 2);
+                var heartbeat = new ShareGroupHeartbeatRequest
+                {
+                    GroupId = "g",
+                    MemberId = "m",
+                    SubscribedTopicNames = [Name],
+                };
+                for (var count = 0; count < 3; count++, await west.Delay(TimeSpan.FromSeconds(1)))
+                    heartbeat.MemberEpoch = (await kafka.CallAsync(heartbeat, version: 1)).MemberEpoch;
+                var described = await kafka.CallAsync(
+                    new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = "g", Topics = null }] },
+                    version: 0
+                );
+                Assert.Equal(4, described.Groups[0].Topics[0].Partitions[0].StartOffset);
             }
         );
 

@@ -217,11 +217,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             var key = new ShareKey(share.Group, new(share.TopicId, share.Partition));
             await steps.SendAsync(SystemTopic.ShareState, $"{key}", RpcCalls.RestoreShareState, new() { Share = share });
         });
-        await retries.ForEachAsync(shares.GroupBy(share => share.Group, StringComparer.Ordinal), async group =>
-        {
-            await node.OffsetsTopic.FindOrCreateAsync();
-            await steps.SendAsync(SystemTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
-        });
+        await retries.ForEachAsync(shares.GroupBy(share => share.Group, StringComparer.Ordinal), CreateShareGroupAsync);
 
         static SavedShare Translate(SavedShare share, string group, Uuid topicId) =>
             new()
@@ -231,6 +227,19 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
                 Partition = share.Partition,
                 State = share.State,
             };
+    }
+
+    private async Task CreateShareGroupAsync(IGrouping<string, SavedShare> group)
+    {
+        await node.OffsetsTopic.FindOrCreateAsync();
+        try
+        {
+            await steps.SendAsync(SystemTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
+        }
+        catch (InvalidDataException e)
+        {
+            plan.AddDifferences($"The share group {group.Key} cannot resume: {e.Message.TrimEnd('.')}.");
+        }
     }
 
     /// <summary>Restores the records of all topics, within the throughput limit of the restore.</summary>

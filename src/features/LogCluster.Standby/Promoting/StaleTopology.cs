@@ -84,14 +84,18 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
     private static bool AreEqual<T>(T left, T right)
         where T : class, IMessage<T> => VersionPrefix.Encode(left).AsSpan().SequenceEqual(VersionPrefix.Encode(right));
 
-    /// <summary>Returns the exchanges that lead to a remaining queue, directly or through other exchanges.</summary>
+    /// <summary>Returns the exchanges that lead to a remaining queue, through bindings and alternate exchanges.</summary>
     private HashSet<Uuid> FindOwnExchanges(TopologyCache local)
     {
         var (found, pending) = (new HashSet<Uuid>(), new Queue<Destination>(OwnQueues));
+        var byAlternate = local.Destinations.OfType<AmqpExchange>().ToLookup(exchange => (exchange.VirtualHost, exchange.Alternate));
         while (pending.TryDequeue(out var target))
         {
-            foreach (var binding in local.BindingsTo(target).Where(binding => found.Add(binding.Source.Id)))
-                pending.Enqueue(binding.Source);
+            var sources = local.BindingsTo(target).Select(binding => binding.Source);
+            if (target is AmqpExchange)
+                sources = sources.Concat(byAlternate[(target.VirtualHost, target.Name)]);
+            foreach (var source in sources.Where(source => found.Add(source.Id)))
+                pending.Enqueue(source);
         }
 
         return found;
