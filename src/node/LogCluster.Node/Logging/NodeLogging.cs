@@ -37,6 +37,7 @@ public sealed class NodeLogging
                     or EventIds.CommittedRecordsLost
                     or EventIds.AccessDenied
                     or EventIds.ChangeMade
+                    or EventIds.StandbyRoleChanged
                     or EventIds.ManyDenials
                     or EventIds.ConsoleLogin
                     or EventIds.LoginRefused
