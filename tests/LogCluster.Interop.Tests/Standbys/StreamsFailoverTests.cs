@@ -9,18 +9,13 @@ public sealed class StreamsFailoverTests
     private static readonly string[] Settings = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"];
 
     [KafkaStreamsFact]
-    public Task The_counts_are_exact_after_a_failover() => FailOverAsync(purgeIntervalMs: 3_600_000);
-
-    [KafkaStreamsFact(Skip = "Known defect: a purge that overtakes the standby invalidates its sync point.")]
-    public Task The_counts_are_exact_although_the_repartition_topic_is_purged() => FailOverAsync(purgeIntervalMs: 100);
-
-    private static async Task FailOverAsync(int purgeIntervalMs)
+    public async Task The_counts_are_exact_although_the_repartition_topic_is_purged()
     {
         await using var source = await BrokerProcess.StartAsync(Settings);
         await using var standby = await BrokerProcess.StartAsync(Settings);
         var logctl = new StandbyTool(standby.Bootstrap);
         await logctl.FollowAsync(source.Bootstrap);
-        await using (var before = ApplicationOn(source, purgeIntervalMs))
+        await using (var before = ApplicationOn(source))
         {
             await before.PrepareAsync();
             before.Start(1);
@@ -32,13 +27,13 @@ public sealed class StreamsFailoverTests
         }
 
         await logctl.RunAsync("failover --execute");
-        await using var after = ApplicationOn(standby, purgeIntervalMs);
+        await using var after = ApplicationOn(standby);
         after.Resume();
         after.Start(1);
         await after.RunUntilAsync(WordCount.Alone);
         await after.CompleteAsync();
     }
 
-    private static WordCount ApplicationOn(BrokerProcess node, int purgeIntervalMs) =>
-        new(node.Bootstrap, "classic", "commit.interval.ms=10", $"repartition.purge.interval.ms={purgeIntervalMs}");
+    private static WordCount ApplicationOn(BrokerProcess node) =>
+        new(node.Bootstrap, "classic", "commit.interval.ms=10", "repartition.purge.interval.ms=100");
 }

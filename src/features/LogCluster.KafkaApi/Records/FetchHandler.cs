@@ -89,6 +89,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
             LacksBudget = !context.TryBudgetWait(),
             Rack = request.RackId,
             WantsBucketErrors = request.WantsBucketErrors,
+            IsStandby = request.IsStandby,
             UsesTopicIds = context.Version >= TopicIdVersion,
         };
     }

@@ -108,9 +108,11 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         var request = new FetchRequest
         {
             MaxWaitMs = WaitMs,
-            MinBytes = hasBacklog ? 1 : FetchBytes / 4,
+            // Kafka does not delay DeleteRecords for a standby, so the copy must outrun the consumers that delete what they have read.
+            MinBytes = hasBacklog || source.State.IsKafka ? 1 : FetchBytes / 4,
             MaxBytes = FetchBytes,
             WantsMarks = !source.State.IsKafka,
+            IsStandby = !source.State.IsKafka,
         };
         _session.Write(request);
         using var response = await source.FetchAsync(broker, request);

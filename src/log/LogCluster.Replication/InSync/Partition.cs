@@ -499,16 +499,14 @@ public sealed class Partition
     /// Deletes the leader's records below an offset (KIP-107). Returns the offset, and a monitor of the lowest log start offset of all live
     /// replicas; the monitor is null when no other replica has to follow.
     /// </summary>
-    /// <param name="offset"><see cref="RecordDeletion.UpToHighWatermark"/> deletes everything that is committed.</param>
     public (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset, RemovalCause cause = RemovalCause.Done)
     {
         lock (_lock)
         {
             if (Leader is not { } leader)
                 return (ErrorCode.NotLeaderOrFollower, offset, null);
-            var highWatermark = HighWatermark.Current;
-            var target = offset == RecordDeletion.UpToHighWatermark ? highWatermark : offset;
-            if (target < 0 || target > highWatermark)
+            var target = offset;
+            if (target < 0 || target > HighWatermark.Current)
                 return (ErrorCode.OffsetOutOfRange, offset, null);
             if (cause is not (RemovalCause.Request or RemovalCause.Leader))
                 target = Math.Min(target, RemovableEndOffset);

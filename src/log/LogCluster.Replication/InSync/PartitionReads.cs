@@ -15,8 +15,12 @@ public sealed class PartitionReads
 {
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
+    private StandbyHold? _standbyHold;
 
     internal PartitionReads(Partition partition, ReplicationContext context) => (_partition, _context) = (partition, context);
+
+    /// <summary>The progress of a standby cluster that copies this partition. Created on first use.</summary>
+    public StandbyHold StandbyHold => _standbyHold ?? LazyInitializer.EnsureInitialized(ref _standbyHold, () => new(_context.Time));
 
     private PartitionLog Log => _partition.Log;
 

@@ -3,7 +3,10 @@ using LogCluster.Core.Waiting;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>DeleteRecords (KIP-107): the leader advances its log start offset, and waits until all live replicas have followed.</summary>
+/// <summary>
+/// DeleteRecords (KIP-107): the leader waits for its <see cref="StandbyHold"/>, advances its log start offset, and waits until all live
+/// replicas have followed.
+/// </summary>
 public static class RecordDeletion
 {
     /// <summary>The special offset that deletes all records below the high watermark.</summary>
@@ -22,7 +25,11 @@ public static class RecordDeletion
             return (fault, NoOffset);
         if (!partition.Settings.Log.DeletesByRetention || partition.Settings.IsHidden)
             return (ErrorCode.PolicyViolation, NoOffset);
-        var (error, target, lowWatermark) = partition.DeleteBelow(offset, RemovalCause.Request);
+        var highWatermark = partition.HighWatermark.Current;
+        var target = offset == UpToHighWatermark ? highWatermark : offset;
+        if (target <= highWatermark)
+            timeout = await partition.Reading.StandbyHold.WaitAsync(target, timeout);
+        var (error, _, lowWatermark) = partition.DeleteBelow(target, RemovalCause.Request);
         if (error != ErrorCode.None)
             return (error, NoOffset);
         if (lowWatermark is null)

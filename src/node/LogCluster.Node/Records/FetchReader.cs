@@ -41,6 +41,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         var bytesLeft = withRecords ? options.BytesMax : 0;
         var remoteBytesLeft = (int)Math.Min(RemoteBytesMax, client.Connection.ResponseRoomBytes / RemoteRoomParts);
         var access = node.Authorizer.AccessOf(client);
+        var isStandby = options.IsStandby && access.Allows(AclOperation.Alter, Resource.Cluster);
         TopicKey? checkedTopic = null;
         Fault? denial = null;
         (TopicKey? Topic, int Bytes) loading = default;
@@ -77,6 +78,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             var read = partition is null
                 ? PartitionRead.Failed(node.Partitions.WhyMissing(topic, target.Key.Partition))
                 : Read(partition, target, Math.Max(limitBytes, 0), minOneBatch, isFirst);
+            if (isStandby && read.Error == ErrorCode.None)
+                partition!.Reading.StandbyHold.OnFetch(target.FetchOffset);
             round.Add(
                 target,
                 partition,

@@ -167,6 +167,9 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
     /// </summary>
     public bool WantsBucketErrors { get; init; }
 
+    /// <summary>Whether the consumer claims to be a standby cluster; see <see cref="StandbyHold"/>.</summary>
+    public bool IsStandby { get; init; }
+
     public bool UsesTopicIds { get; init; }
 
     /// <summary>Whether the fetch belongs to a session, whose later fetches can skip fully read partitions (KIP-227).</summary>
