@@ -126,7 +126,7 @@ image-test: image packages ## Test the images with podman, Compose, Testcontaine
 release: ## Build the release artifacts for the current tag in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
 	@src/packaging/release $(RELEASE_VERSION) $(PROGRAMS)
 
-release-test: ## Run release, image-test, packages-test and helm-test, with or without a tag; STEPS="release image-test" selects steps
+release-test: ## Run or resume all release checks, with or without a tag; STEPS="release image-test" selects checks, STEPS=status lists results
 	@src/packaging/release-test $(STEPS)
 
 setup-helm:

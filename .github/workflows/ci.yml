@@ -69,6 +69,8 @@ jobs:
       - name: Test
         env:
           TARGET: ${{ matrix.target }}
+          # For release-test. Other jobs run ci-long and the chart tests.
+          STEPS: release image-test packages-test
         run: |
           git config --global --add safe.directory "$PWD"
           make "$TARGET"
