@@ -172,6 +172,29 @@ public sealed class StandbyAccessTests
         );
 
     [Fact]
+    public void A_denied_topic_is_reported_and_does_not_prevent_a_forced_change_of_options() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await (await east.ConnectAsync(1)).AddAclsAsync(AclRequests.Allow(AclOperation.Write, Resource.Topic(Name)));
+                await east.FillAsync(0, 1);
+                var request = new StandbyRequest { Source = StandbyOperations.AddressOf(east), LagMs = 5_000 };
+                await west.ExpectRejectionAsync(request, "lacks READ on t");
+                request.Force = true;
+                await west.ExecuteAsync(request);
+                await west.Delay(TimeSpan.FromSeconds(20));
+
+                var report = await west.DescribeStandbyAsync();
+                Assert.Equal((5_000, false), (report.State.LagMs, report.IsReady));
+                Assert.Contains("READ", report.Topics.Single().Problem, StringComparison.Ordinal);
+            },
+            count: 1,
+            AclRequests.Open
+        );
+
+    [Fact]
     public void A_standby_with_other_broker_settings_inherits_limits_and_reports_what_it_could_not_serve()
     {
         using var east = BackedUpCluster.WithBackup(

@@ -43,6 +43,13 @@ public sealed class KafkaSourceTests
         Assert.Equal(25, consumer.Committed([new(Prices, 0)], Wait.DefaultTimeout)[0].Offset.Value);
         WriteTransactions(standby.Bootstrap, CompressionType.Lz4, groupOffset: 27);
         Assert.Equal(3 * TransactionRecordCount, ReadCommitted(standby.Bootstrap, Orders).Count);
+
+        // Without DESCRIBE on the cluster, Kafka silently omits groups from its list.
+        await new Tool(Executables.Logctl, "-b", kafka.Bootstrap, "acls", "add", "ANONYMOUS", "cluster-action", "cluster").RunAsync();
+        await Wait.ForAsync(
+            () => logctl.TryAsync($"start {kafka.Bootstrap}"),
+            preview => preview.Output.Contains("lacks DESCRIBE on the cluster", StringComparison.Ordinal)
+        );
     }
 
     private static async Task StartAsync(KafkaProcess kafka)
@@ -57,7 +64,9 @@ public sealed class KafkaSourceTests
             "transaction.state.log.replication.factor=1",
             "transaction.state.log.min.isr=1",
             "transaction.state.log.num.partitions=1",
-            "log.cleaner.backoff.ms=200"
+            "log.cleaner.backoff.ms=200",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true"
         );
         await kafka.FormatAsync(BrokerCluster.ClusterId, "--standalone");
         await kafka.StartAsync();
