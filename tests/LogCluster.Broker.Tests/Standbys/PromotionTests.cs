@@ -52,6 +52,27 @@ public sealed class PromotionTests
             }
         );
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_transaction_that_ends_behind_the_fence_does_not_extend_the_log(bool commits) =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                using var kafka = await east.ConnectAsync(1);
+                var producer = await kafka.InitAsync("late");
+                await kafka.CallAsync(TransactionRequests.Add(producer, 3, Name, 0), version: 3);
+                await west.PromoteAsync();
+                await kafka.CallAsync(TransactionRequests.End(producer, commits), TransactionRequests.EndVersion);
+                await east.Delay(TimeSpan.FromSeconds(1));
+
+                Assert.Equal(commits ? "CompleteCommit" : "CompleteAbort", await kafka.StateAsync("late"));
+                Assert.Equal(0, east.LogOf(1).LogEndOffset);
+            }
+        );
+
     [Fact]
     public void Compaction_stops_at_a_transaction_that_a_failover_would_abort() =>
         ClusterPair.Run(

@@ -229,7 +229,7 @@ public sealed class LeaderAppends
         try
         {
             var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.WallClockMs, () =>
-                _partition.Transactions.VerifyMarker(marker)
+                IsNeedlessBehindFence(marker) ? ErrorCode.DuplicateSequenceNumber : _partition.Transactions.VerifyMarker(marker)
             );
             // The log has the marker already, but it may not be replicated yet.
             if (appended.Error == ErrorCode.DuplicateSequenceNumber)
@@ -243,6 +243,13 @@ public sealed class LeaderAppends
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, e.Message);
         }
     }
+
+    /// <summary>
+    /// Returns whether a marker would end no records in a fenced log. It may follow the final sync point of a switchover, and a consumer
+    /// that passed its offset would skip the first record of the new primary.
+    /// </summary>
+    private bool IsNeedlessBehindFence(TransactionMarker marker) =>
+        _partition.Settings.IsFenced && _partition.Log.FindProducer(marker.ProducerId)?.TransactionFirstOffset is null;
 
     /// <summary>
     /// Builds the result for a rejected batch. As in Kafka, it includes the log start offset for invalid records, but not for encoding or
