@@ -27,7 +27,8 @@ test.beforeEach(() => {
 });
 test.afterEach(() => cluster.stop());
 
-test("an empty cluster says so, and its list stays live with 10,000 topics", async ({ page }) => {
+// It counts refreshes, and creates many logs, so CI runs it on an idle machine.
+test("an empty cluster says so, and its list stays live with 10,000 topics", { tag: "@timing" }, async ({ page }) => {
   await cluster.startOpen();
   const sentences = {
     "": "no partitions yet",

@@ -7,7 +7,7 @@ export default defineConfig({
   timeout: 300_000,
   expect: { timeout: Number(process.env.PATIENCE_MS ?? 60_000) },
   outputDir: "../../artifacts/console-tests",
-  reporter: [["list"], ["junit", { outputFile: "../../artifacts/test-results/console.xml" }]],
+  reporter: [["list"], ["junit", { outputFile: `../../artifacts/test-results/console${process.env.REPORT_SUFFIX ?? ""}.xml` }]],
   use: {
     actionTimeout: Number(process.env.PATIENCE_MS ?? 60_000),
     viewport: { width: 1360, height: 860 },

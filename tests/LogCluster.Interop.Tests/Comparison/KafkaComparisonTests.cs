@@ -23,7 +23,8 @@ public sealed class KafkaComparisonTests
         var program = Executables.Built("LogCluster.Comparison");
         var (exitCode, table, errors) = await new Tool(program, [.. options, Executables.Server, KafkaTools.Scripts])
         {
-            TimeLimit = 2 * Wait.LongTimeout,
+            // The calls are sequential, so they take several times longer beside other tests.
+            TimeLimit = 5 * Wait.LongTimeout,
         }.TryAsync();
         Assert.True(exitCode == 0, $"{errors}{table[Math.Max(0, table.IndexOf("\n\n", StringComparison.Ordinal))..]}");
     }
