@@ -6,8 +6,8 @@ public sealed class StandbyReleaseTests
     [KubernetesFact]
     public async Task A_release_follows_another_through_an_upgrade_and_takes_over()
     {
-        await using var east = await Release.InstallAsync("east", nodePort: 32_700);
-        await using var west = await Release.InstallAsync("west", nodePort: 32_720);
+        await using var east = await Release.InstallAsync("east", nodePort: 32_400);
+        await using var west = await Release.InstallAsync("west", nodePort: 32_600);
         await east.HealthyAsync();
         await west.HealthyAsync();
         await east.LogctlAsync("topics", "create", "orders", "--partitions", "3");
