@@ -85,6 +85,29 @@ public sealed class ColdFetchTests
         });
     }
 
+    /// <summary>A lag check fetches at the committed offset of a stopped group, with the byte limit of an ordinary consumer.</summary>
+    [Theory]
+    [InlineData(new long[] { 5 }, 1)]
+    [InlineData(new long[] { 5, 6, 21 }, 2)]
+    public void Repeated_fetches_at_the_same_offsets_trigger_no_read_ahead(long[] offsets, int segmentCount)
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        var readCount = cluster.Bucket.ReadCount;
+        cluster.Run(1, async connection =>
+        {
+            for (var check = 0; check < 10; check++)
+            {
+                foreach (var offset in offsets)
+                    Assert.Equal(ValueOf(offset), Batches.ValuesOf((await connection.FetchAsync(offset)).Records)[0]);
+                await cluster.Delay(TimeSpan.FromSeconds(5));
+            }
+        });
+
+        // A segment has three objects: its manifest, its indexes and its records.
+        Assert.Equal(3 * segmentCount, cluster.Bucket.ReadCount - readCount);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -33,6 +33,8 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// <summary>The number of pieces per request for a large window. Grouping reduces CPU usage and request charges.</summary>
     private const int GroupPieces = 4;
 
+    private readonly ReaderPositions _positions = new();
+
     /// <summary>The read-ahead window, in pieces. It is a heuristic, so concurrent readers may overwrite each other's updates.</summary>
     private volatile int _window = WindowMin;
 
@@ -56,11 +58,24 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     /// <summary>
-    /// Reads from one piece and prefetches the following pieces. If the extent has no more batches, the result is empty and its next offset
-    /// is the extent's end. The aborted transaction list is empty if no batch is transactional, and null otherwise.
+    /// Reads from one piece, and prefetches the following pieces for a sequential reader. If the extent has no more batches, the result is
+    /// empty and its next offset is the extent's end. The aborted transaction list is empty if no batch is transactional, and null
+    /// otherwise.
     /// </summary>
     /// <param name="following">The later extents, up to the local start offset.</param>
     public ReadResult Read(Extent extent, IEnumerable<Extent> following, in LogRead read)
+    {
+        // A reader that wants one batch, such as the search for the age of a backlog, does not stream.
+        if (read.MaxBytes <= RecordBatchLayout.HeaderSizeBytes)
+            return Read(extent, following, read, readsAhead: false);
+        var isSequential = _positions.Contains(read.Offset);
+        var result = Read(extent, following, read, readsAhead: isSequential);
+        if (result.Error == ErrorCode.None && (isSequential || result.Slice is not null))
+            _positions.Advance(read.Offset, result.NextOffset);
+        return result;
+    }
+
+    private ReadResult Read(Extent extent, IEnumerable<Extent> following, in LogRead read, bool readsAhead)
     {
         if (FindOutline(extent.Segment, read.User, out var missing) is not { } outline)
         {
@@ -80,11 +95,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             if (key.Piece > 0 || lookup.Miss == MissKind.LatePrefetch)
                 Adapt(lookup.Miss);
 
-            // A reader that wants one batch, such as the search for the age of a backlog, will not continue.
-            if (
-                read.MaxBytes > RecordBatchLayout.HeaderSizeBytes
-                && (lookup.Pin is not null || (_window > WindowMin && lookup.Fault is null))
-            )
+            if (readsAhead && (lookup.Pin is not null || (_window > WindowMin && lookup.Fault is null)))
                 Prefetch(extent.Segment, outline, index, following, read.User);
             if (lookup.Pin is not { Value: Piece piece } pin)
                 return ResultOf(lookup);
