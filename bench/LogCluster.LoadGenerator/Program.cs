@@ -43,6 +43,8 @@ if (Array.IndexOf(args, "gateway") is var gateway and > 0)
     return await GatewaySuite.RunAsync(args[(gateway + 1)..]);
 if (Array.IndexOf(args, "small") is var small and > 0)
     return await SmallBatchSuite.RunAsync(SuiteOptions.Parse(args[..small]), args[(small + 1)..]);
+if (Array.IndexOf(args, "requests") is var requests and > 0)
+    return await RequestCostSuite.RunAsync(SuiteOptions.Parse(args[..requests]), args[(requests + 1)..]);
 if (Array.IndexOf(args, "transactions") is var transactions and > 0)
     return await TransactionSuite.RunAsync(SuiteOptions.Parse(args[..transactions]), args[(transactions + 1)..]);
 if (Array.IndexOf(args, "compaction") is var compaction and > 0)
