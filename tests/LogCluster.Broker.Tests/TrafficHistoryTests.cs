@@ -15,7 +15,7 @@ public sealed class TrafficHistoryTests
         for (var second = 0; second < (5 * 3600) + 2; second++)
         {
             var startedAt = time.GetTimestamp();
-            history.OnAppended(records: 10, bytes: 1_000);
+            history.OnAppended(records: 10, bytes: 1_000, startedAt);
             history.OnFetched(7);
             time.Advance(TimeSpan.FromMilliseconds(2));
             history.OnAcknowledged(startedAt);
@@ -30,6 +30,20 @@ public sealed class TrafficHistoryTests
                 (one.Records, one.ProducedBytes, one.FetchedBytes, one.LatencyMicros, one.LatencyMicrosMax)
             )
         );
+    }
+
+    [Fact]
+    public void It_follows_a_step_of_the_wall_clock_within_one_period()
+    {
+        var time = new SteppedClock();
+        var history = new TrafficHistory(time);
+        history.OnFetched(1);
+        time.Step = TimeSpan.FromHours(1);
+        time.Advance(TimeSpan.FromSeconds(5));
+        var steppedMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        history.OnFetched(7);
+        time.Advance(TimeSpan.FromSeconds(5));
+        Assert.Equal(7, Assert.Single(history.Since(steppedMs).Periods).FetchedBytes);
     }
 
     [Fact]
@@ -48,5 +62,20 @@ public sealed class TrafficHistoryTests
         Assert.Empty(history.Of("g", topic => topic is not "t"));
         history.KeepOnly([]);
         Assert.Empty(history.Of("g", _ => true));
+    }
+
+    private sealed class SteppedClock : TimeProvider
+    {
+        private readonly FakeTimeProvider _steady = new();
+
+        public TimeSpan Step { get; set; }
+
+        public override long TimestampFrequency => _steady.TimestampFrequency;
+
+        public override long GetTimestamp() => _steady.GetTimestamp();
+
+        public override DateTimeOffset GetUtcNow() => _steady.GetUtcNow() + Step;
+
+        public void Advance(TimeSpan duration) => _steady.Advance(duration);
     }
 }

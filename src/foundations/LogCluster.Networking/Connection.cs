@@ -335,7 +335,7 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             ReceiveWait?.Stop();
-            Volatile.Write(ref _lastActivity, _time.GetTimestamp());
+            RecordActivity();
             if (MayUseReservation is not null && Guard is null)
                 EndTrial(frame);
 
@@ -370,6 +370,8 @@ public sealed partial class Connection : IDisposable
                 clock.Start();
         }
     }
+
+    private void RecordActivity() => Volatile.Write(ref _lastActivity, _time.GetTimestamp());
 
     /// <summary>Queues a response behind all earlier ones. False when the connection has ended.</summary>
     private bool TryPost(ValueTask<WireWriter?> response)
@@ -512,20 +514,21 @@ public sealed partial class Connection : IDisposable
 
     private async ValueTask SendAsync(Response response)
     {
-        Volatile.Write(ref _lastActivity, _time.GetTimestamp());
+        RecordActivity();
         _isSending = true;
         try
         {
-            await _channel.SendAsync(
-                response.Frame,
-                hasMore: _responses.TryPeek(out var next) && next is { IsCompletedSuccessfully: true, Result: not null }
-            );
+            var hasMore = _responses.TryPeek(out var next) && next is { IsCompletedSuccessfully: true, Result: not null };
+            var sending = _channel.SendAsync(response.Frame, hasMore);
+            var waits = !sending.IsCompleted;
+            await sending;
+            if (waits)
+                RecordActivity();
         }
         finally
         {
             _isSending = false;
             ReleaseMemory(response);
-            Volatile.Write(ref _lastActivity, _time.GetTimestamp());
         }
     }
 

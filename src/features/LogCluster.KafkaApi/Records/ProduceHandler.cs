@@ -81,7 +81,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
 
     private static ProduceResponse Respond(ProduceRequest request, ProduceCall call)
     {
-        var response = new ProduceResponse { Responses = new(request.TopicData.Count) };
+        var response = new ProduceResponse();
         var next = 0;
         foreach (var topic in request.TopicData)
         {
@@ -97,7 +97,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
     private static ProduceResponse.PartitionProduceResponse Describe(ProducedBatch batch)
     {
         var result = batch.Result;
-        return new()
+        var response = new ProduceResponse.PartitionProduceResponse
         {
             Index = batch.Partition,
             ErrorCode = result.Error,
@@ -105,18 +105,14 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
             BaseOffset = result.BaseOffset,
             LogAppendTimeMs = result.LogAppendTimeMs,
             LogStartOffset = result.LogStartOffset,
-            RecordErrors =
-                result.Error == ErrorCode.None
-                    ? []
-                    :
-                    [
-                        .. result.RecordErrors.Select(error => new ProduceResponse.BatchIndexAndErrorMessage
-                        {
-                            BatchIndex = error.BatchIndex,
-                            BatchIndexErrorMessage = error.Message,
-                        }),
-                    ],
         };
+        for (var i = 0; i < result.RecordErrors.Count; i++)
+        {
+            var error = result.RecordErrors[i];
+            response.RecordErrors.Add(new() { BatchIndex = error.BatchIndex, BatchIndexErrorMessage = error.Message });
+        }
+
+        return response;
     }
 
     private void HintAtLeaders(ProduceResponse response, Connection connection)

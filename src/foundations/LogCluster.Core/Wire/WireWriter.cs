@@ -38,7 +38,7 @@ public sealed class WireWriter : IDisposable
     public ReadOnlySpan<byte> WrittenSpan => _buffer.AsSpan(0, _position);
 
     /// <summary>The frame's regions in order, each with the buffer position at which the sender must insert it.</summary>
-    public IReadOnlyList<(int At, IByteRegion Region)> Regions => _regions ?? [];
+    public IReadOnlyList<(int At, IByteRegion Region)> Regions => _regions ?? (IReadOnlyList<(int, IByteRegion)>)[];
 
     private Span<byte> Reserve(int count)
     {

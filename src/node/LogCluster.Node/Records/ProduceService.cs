@@ -217,7 +217,7 @@ public sealed class ProduceService(
         node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
         if (result.Error != ErrorCode.None)
             return true;
-        node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length);
+        node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length, call.StartedAt);
         if (!partition!.Producing.MayAcknowledge(result, call.Acks))
             (call.Pending ??= []).Add((partition, batch));
         return true;

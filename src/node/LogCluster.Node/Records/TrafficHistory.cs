@@ -5,7 +5,7 @@ namespace LogCluster.Node.Records;
 
 /// <summary>
 /// Records this broker's client traffic for the last three hours, for charts that work without Prometheus. It uses no timer. Thread-safe:
-/// requests only increment counters, and the lock is taken once per period.
+/// requests only increment counters. The lock is taken, and the wall clock is read, about once per period.
 /// </summary>
 public sealed class TrafficHistory(TimeProvider time)
 {
@@ -16,9 +16,14 @@ public sealed class TrafficHistory(TimeProvider time)
     private readonly long _startedAt = time.GetTimestamp();
     private volatile Period _current = new(startMs: -1);
 
-    public void OnAppended(long records, int bytes)
+    /// <summary>The monotonic timestamp at which the current period ends.</summary>
+    private long _currentEndsAt = long.MinValue;
+
+    /// <summary>Counts the records and bytes of an appended batch.</summary>
+    /// <param name="startedAt">The timestamp at which the node got the produce request.</param>
+    public void OnAppended(long records, int bytes, long startedAt)
     {
-        var period = Current();
+        var period = Current(startedAt);
         Interlocked.Add(ref period.Records, records);
         Interlocked.Add(ref period.ProducedBytes, bytes);
     }
@@ -27,20 +32,21 @@ public sealed class TrafficHistory(TimeProvider time)
     /// <param name="startedAt">The timestamp at which the node got the produce request.</param>
     public void OnAcknowledged(long startedAt)
     {
-        var micros = (long)time.GetElapsedTime(startedAt).TotalMicroseconds;
-        var period = Current();
+        var now = time.GetTimestamp();
+        var micros = (long)time.GetElapsedTime(startedAt, now).TotalMicroseconds;
+        var period = Current(now);
         Interlocked.Increment(ref period.Requests);
         Interlocked.Add(ref period.LatencyMicros, micros);
         while (Volatile.Read(ref period.LatencyMicrosMax) is var longest && longest < micros)
             Interlocked.CompareExchange(ref period.LatencyMicrosMax, micros, longest);
     }
 
-    public void OnFetched(long bytes) => Interlocked.Add(ref Current().FetchedBytes, bytes);
+    public void OnFetched(long bytes) => Interlocked.Add(ref Current(time.GetTimestamp()).FetchedBytes, bytes);
 
     /// <summary>Returns the traffic of the completed periods since a time, given in Unix milliseconds.</summary>
     public TrafficReport Since(long sinceMs)
     {
-        var toMs = StartOf(time);
+        var toMs = time.WallClockMs() / PeriodMs * PeriodMs;
         var firstMs = (time.GetUtcNow() - time.GetElapsedTime(_startedAt)).ToUnixTimeMilliseconds() / PeriodMs * PeriodMs;
         var fromMs = Math.Max(Math.Max(sinceMs - (sinceMs % PeriodMs), firstMs), toMs - (PeriodMs * PeriodsMax));
         lock (_periods)
@@ -56,28 +62,33 @@ public sealed class TrafficHistory(TimeProvider time)
             };
     }
 
-    private Period Current()
+    /// <summary>Returns the newest period, and begins another one if it has ended before a recent timestamp.</summary>
+    private Period Current(long timestamp)
     {
-        if (_current is var current && current.StartMs == StartOf(time))
-            return current;
+        if (timestamp < Volatile.Read(ref _currentEndsAt))
+            return _current;
         lock (_periods)
         {
-            // Read the time again: another thread may have begun a period meanwhile.
-            var startMs = StartOf(time);
-            if (startMs == _current.StartMs)
-                return _current;
-            // After the clock has stepped back, the same periods come again, and must not count twice.
-            if (startMs < _current.StartMs)
-                _periods.Clear();
-            while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
-                _periods.Dequeue();
-            _current = new(startMs);
-            _periods.Enqueue(_current);
+            var wallClockMs = time.WallClockMs();
+            var startMs = wallClockMs / PeriodMs * PeriodMs;
+            if (startMs != _current.StartMs)
+                Begin(startMs);
+            var leftMs = startMs + PeriodMs - wallClockMs;
+            Volatile.Write(ref _currentEndsAt, time.GetTimestamp() + (leftMs * time.TimestampFrequency / 1_000));
             return _current;
         }
     }
 
-    private static long StartOf(TimeProvider time) => time.WallClockMs() / PeriodMs * PeriodMs;
+    private void Begin(long startMs)
+    {
+        // After the clock has stepped back, the same periods come again, and must not count twice.
+        if (startMs < _current.StartMs)
+            _periods.Clear();
+        while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
+            _periods.Dequeue();
+        _current = new(startMs);
+        _periods.Enqueue(_current);
+    }
 
     private sealed class Period(long startMs)
     {
