@@ -52,5 +52,5 @@ internal static class RestoredShipments
         CopiesIn(image).FirstOrDefault(topic => TopicCopy.CurrentOf(topic.Name, image)?.SourceId == sourceId);
 
     private static bool HasCopy(Uuid queueId, MetadataImage image) =>
-        CopiesIn(image).Select(topic => QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), image)).Contains($"{queueId}");
+        CopiesIn(image).Any(topic => QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), image) == $"{queueId}");
 }
