@@ -7,7 +7,6 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
