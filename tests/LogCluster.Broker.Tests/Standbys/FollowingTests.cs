@@ -56,6 +56,20 @@ public sealed class FollowingTests
         );
 
     [Fact]
+    public void A_standby_that_has_caught_up_does_not_make_the_source_read_after_each_append() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                var readCount = east.Machine(1).Disk.ReadCount;
+                await east.FillAsync(0, 1_000);
+                await west.UntilAsync(() => west.LogOf(1).LogEndOffset == 1_000);
+                Assert.InRange(east.Machine(1).Disk.ReadCount - readCount, 1, 750);
+            }
+        );
+
+    [Fact]
     public void A_recreated_topic_is_blocked_until_a_resync() =>
         ClusterPair.Run(
             async (east, west) =>

@@ -64,4 +64,6 @@ internal sealed record CopyProgress(
 )
 {
     public bool IsValidated => NextOffset >= 0;
+
+    public bool HasBacklog => IsValidated && !IsRestEmpty && NextOffset != SourceEndOffset;
 }

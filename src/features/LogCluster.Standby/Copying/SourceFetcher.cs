@@ -15,8 +15,13 @@ namespace LogCluster.Standby.Copying;
 /// </summary>
 internal sealed class SourceFetcher(StandbyContext node, SourceClient source, PeerAddress broker, Pacer pacer, CancellationToken stop)
 {
-    /// <summary>A fetch collects records for this long, so a trickle of small batches costs the source few requests.</summary>
     private const int WaitMs = 200;
+
+    /// <summary>
+    /// The time between the fetches of a standby that has caught up. Waiting here instead of in the source spares its producers, because
+    /// each append would wake a waiting fetch.
+    /// </summary>
+    private const int IntervalMs = 100;
 
     private const int ThrottleMsMax = 30_000;
 
@@ -66,7 +71,9 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             await FindEmptyEndsAsync();
         await pacer.PayAsync(bytes, stop);
         await AwaitFollowersAsync();
-        var pauseMs = Math.Max(Math.Min(throttleMs, ThrottleMsMax), bytes > 0 ? 0 : startMs + (WaitMs / 2) - node.MonotonicMs);
+        // Kafka does not delay DeleteRecords for a standby, so the copy must outrun the consumers that delete what they have read.
+        var continues = bytes > 0 && (source.State.IsKafka || logs.Exists(log => log.Progress.HasBacklog));
+        var pauseMs = Math.Max(Math.Min(throttleMs, ThrottleMsMax), continues ? 0 : startMs + IntervalMs - node.MonotonicMs);
         if (pauseMs > 0)
             await node.PauseAsync(pauseMs, stop);
     }
@@ -102,14 +109,10 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
     private async Task<(long Bytes, int ThrottleMs)> FetchAsync()
     {
         var (isFull, requestedAtMs, bytes) = (_session.IsFull, node.Time.WallClockMs(), 0L);
-        var hasBacklog = _fetched.Values.Any(one =>
-            one.Log.Progress is { IsRestEmpty: false } known && known.SourceEndOffset != one.Offset
-        );
         var request = new FetchRequest
         {
             MaxWaitMs = WaitMs,
-            // Kafka does not delay DeleteRecords for a standby, so the copy must outrun the consumers that delete what they have read.
-            MinBytes = hasBacklog || source.State.IsKafka ? 1 : FetchBytes / 4,
+            MinBytes = 1,
             MaxBytes = FetchBytes,
             WantsMarks = !source.State.IsKafka,
             IsStandby = !source.State.IsKafka,
