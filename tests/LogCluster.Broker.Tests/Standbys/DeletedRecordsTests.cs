@@ -35,8 +35,10 @@ public sealed class DeletedRecordsTests
             ClusterNodes.WithGateway
         );
 
-    [Fact]
-    public void A_stopped_standby_delays_only_one_deletion() =>
+    [Theory]
+    [InlineData(30_000, 10)]
+    [InlineData(4_000, 2)]
+    public void A_stopped_standby_delays_only_one_deletion(int timeoutMs, int delaySeconds) =>
         ClusterPair.Run(
             async (east, west) =>
             {
@@ -45,7 +47,7 @@ public sealed class DeletedRecordsTests
                 west.Kill(1);
                 await east.Delay(TimeSpan.FromSeconds(1));
                 await east.FillAsync(0, 1);
-                Assert.InRange(await TimePurgeAsync(east), 10, 11);
+                Assert.InRange(await TimePurgeAsync(east, timeoutMs), delaySeconds, delaySeconds + 1);
                 await east.FillAsync(1, 2);
                 Assert.InRange(await TimePurgeAsync(east), 0, 0.1);
             }
@@ -70,14 +72,14 @@ public sealed class DeletedRecordsTests
         );
 
     /// <summary>Deletes all records of the topic, and returns the duration in seconds.</summary>
-    private static async Task<double> TimePurgeAsync(TestCluster cluster)
+    private static async Task<double> TimePurgeAsync(TestCluster cluster, int timeoutMs = 30_000)
     {
         using var kafka = await cluster.ConnectAsync(1);
         var (start, endOffset) = (cluster.World.Now, cluster.LogOf(1).LogEndOffset);
         var request = new DeleteRecordsRequest
         {
             Topics = [new() { Name = Name, Partitions = [new() { Offset = endOffset }] }],
-            TimeoutMs = 30_000,
+            TimeoutMs = timeoutMs,
         };
         var result = (await kafka.CallAsync(request, version: 2)).Topics[0].Partitions[0];
         Assert.Equal((ErrorCode.None, endOffset), (result.ErrorCode, result.LowWatermark));

@@ -5,7 +5,7 @@ namespace LogCluster.Backup.Steps;
 /// <summary>
 /// Adapts the dead letters and due messages that were in flight when a state was saved. A standby's copy of a target has the source's
 /// producer ids and sequences, so a shipment that resumes there is deduplicated. A restore from backup removes producer ids, so its
-/// shipments are planned again, and may arrive twice. Pure.
+/// shipments are planned again, and may arrive twice. The methods modify their arguments.
 /// </summary>
 internal static class RestoredShipments
 {

@@ -245,8 +245,8 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Returns whether a marker would end no records in a fenced log. It may follow the final sync point of a switchover, and a consumer
-    /// that passed its offset would skip the first record of the new primary.
+    /// Returns whether a marker would end no records in a fenced log. Such a marker could follow the final sync point of a switchover,
+    /// and a consumer that passed its offset would skip the first record of the new primary.
     /// </summary>
     private bool IsNeedlessBehindFence(TransactionMarker marker) =>
         _partition.Settings.IsFenced && _partition.Log.FindProducer(marker.ProducerId)?.TransactionFirstOffset is null;

@@ -20,8 +20,8 @@ public sealed class StandbyHold(TimeProvider time)
     public void OnFetch(long offset) => _copied.Advance(offset);
 
     /// <summary>
-    /// Waits until the standby has the records below an offset, for at most half of the request's timeout. A standby that exceeds the
-    /// longest delay is forgotten until its next fetch. Returns the remaining timeout.
+    /// Waits until the standby has the records below an offset, for at most half of the request's timeout. A standby that misses this
+    /// deadline is forgotten until its next fetch. Returns the remaining timeout.
     /// </summary>
     internal async ValueTask<TimeSpan> WaitAsync(long offset, TimeSpan timeout)
     {
@@ -29,7 +29,7 @@ public sealed class StandbyHold(TimeProvider time)
             return timeout;
         var (startedAt, isEndless) = (time.GetTimestamp(), timeout == Timeout.InfiniteTimeSpan);
         var delay = isEndless || timeout / 2 > DelayMax ? DelayMax : timeout / 2;
-        if (await _copied.WaitForAsync(offset, delay) == WaitOutcome.TimedOut && delay == DelayMax)
+        if (await _copied.WaitForAsync(offset, delay) == WaitOutcome.TimedOut)
             _copied.Reset(NoStandby);
         return isEndless ? timeout : TimeSpan.FromTicks(Math.Max(0, (timeout - time.GetElapsedTime(startedAt)).Ticks));
     }
