@@ -199,14 +199,38 @@ public sealed class TransactionalCommitsTests
     [InlineData(0, true, new long[] { 80 }, 80)]
     public void After_a_hold_only_commits_of_the_owner_count_that_may_be_progress(long reset, bool failsOver, long[] commits, long expected)
     {
-        var held = HoldAndReset(reset);
+        var owner = Resume(HoldAndReset(reset));
+        if (failsOver)
+            _groups.FailOver();
+        var responses = commits.Select(offset => _groups.BeginCommit(offset, owner)).ToList();
+        _groups.Pass(HoldFence.ResponseDelayMs);
+        Assert.All(responses, response => Assert.Equal(ErrorCode.None, ErrorOf(Result(response))));
+        Assert.Equal(expected, _groups.Committed());
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(100)]
+    public void The_response_to_an_old_offset_waits_until_the_owner_has_had_time_to_fetch_the_new_one(long reset)
+    {
+        var owner = Resume(HoldAndReset(reset));
+
+        var beforeFetch = _groups.BeginCommit(80, owner);
+        Assert.Equal(reset, _groups.Committed());
+        var afterFetch = _groups.BeginCommit(80, owner);
+
+        Assert.False(beforeFetch.IsCompleted || afterFetch.IsCompleted);
+        _groups.Pass(HoldFence.ResponseDelayMs);
+        Assert.True(beforeFetch.IsCompleted && afterFetch.IsCompleted);
+        Assert.Equal(ErrorCode.None, _groups.Commit(80, owner));
+    }
+
+    private JoinGroupResponse Resume(JoinGroupResponse held)
+    {
         _groups.Image = MetadataImage.Empty;
         var owner = Result(_groups.BeginJoin(JoinRequest(held.MemberId)));
         Result(_groups.BeginSync(owner, (owner.MemberId, Encoding.ASCII.GetString(ConsumerProtocol.WriteAssignment([new("t", 0)])))));
-        if (failsOver)
-            _groups.FailOver();
-        Assert.All(commits, offset => Assert.Equal(ErrorCode.None, _groups.Commit(offset, owner)));
-        Assert.Equal(expected, _groups.Committed());
+        return owner;
     }
 
     /// <summary>Holds a group that has committed offset 80, and returns its member.</summary>

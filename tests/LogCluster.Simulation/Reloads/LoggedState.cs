@@ -30,7 +30,7 @@ internal static class LoggedState
         nameof(ClassicMember.PendingSync),
         nameof(ClassicMember.Session),
         "PendingMembers",
-        nameof(Group.UnfetchedResets),
+        nameof(Group.RecentResets),
         nameof(Group.LostTopics),
         nameof(ModernGroup.Activity),
         nameof(ConsumerGroup.Resolver),

@@ -105,8 +105,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public Decision<OffsetCommitResponse> CommitOffsets(OffsetCommitRequest request, short version, Requester? requester = null)
     {
         var entry = _table.Find(request.GroupId);
-        var decision = DecisionFor(entry, requester);
-        return decision.Reply(OffsetCommits.Decide(entry, request, version, decision));
+        return OffsetCommits.Decide(entry, request, version, DecisionFor(entry, requester));
     }
 
     /// <summary>Decides TxnOffsetCommit, and writes the offsets as part of the producer's transaction.</summary>

@@ -15,8 +15,17 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// </summary>
 internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisionBuilder decision)
 {
+    /// <summary>The time that a new owner has to resolve its position; see <see cref="MustDelayResponse"/>.</summary>
+    public const int ResponseDelayMs = 2_000;
+
     private readonly bool _holdsMembers = entry?.Group is { IsEmpty: false } group && group.IsHoldEffective(decision);
     private HashSet<TopicPartition>? _owned;
+
+    /// <summary>
+    /// Whether an owner committed an old offset before it fetched the new one, or for the first time since. kafkajs caches an acknowledged
+    /// commit, so an immediate response could make it consume from the old offset.
+    /// </summary>
+    public bool MustDelayResponse { get; private set; }
 
     /// <summary>
     /// Records an accepted commit, and returns the <see cref="CommittedOffset.ReplacedUnderHold"/> value to store with it.
@@ -26,7 +35,7 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
         var old = Find(id);
         if (!_holdsMembers || old is null)
             return old?.Offset == offset ? old.ReplacedUnderHold : null;
-        (entry!.Group!.UnfetchedResets ??= []).Add(id);
+        (entry!.Group!.RecentResets ??= [])[id] = false;
         return old.ReplacedUnderHold ?? old.Offset;
     }
 
@@ -37,8 +46,17 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
             return true;
         if (Find(id) is not { ReplacedUnderHold: { } replaced } set || offset == set.Offset)
             return false;
-        return !MayOwn(id)
-            || (set.Offset >= replaced ? offset < set.Offset : offset == replaced && entry!.Group!.UnfetchedResets?.Contains(id) == true);
+        if (!MayOwn(id))
+            return true;
+        var isForward = set.Offset >= replaced;
+        if (isForward ? offset > set.Offset : offset != replaced)
+            return false;
+        if (entry!.Group!.RecentResets is not { } resets || !resets.TryGetValue(id, out var isFetched))
+            return isForward;
+        MustDelayResponse = true;
+        if (isFetched)
+            resets.Remove(id);
+        return isForward || !isFetched;
     }
 
     private CommittedOffset? Find(TopicPartition id) => entry?.Offsets.Find(id.Topic, id.Partition);

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
+using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -15,7 +16,12 @@ internal static class OffsetCommits
 
     private const long NoRetention = -1;
 
-    public static OffsetCommitResponse Decide(GroupEntry? entry, OffsetCommitRequest request, short version, GroupDecisionBuilder decision)
+    public static Decision<OffsetCommitResponse> Decide(
+        GroupEntry? entry,
+        OffsetCommitRequest request,
+        short version,
+        GroupDecisionBuilder decision
+    )
     {
         var commit = new CommitAttempt(
             request.MemberId,
@@ -30,14 +36,14 @@ internal static class OffsetCommits
         );
         var error = commit.Validate(entry?.Group, decision);
         if (error != ErrorCode.None && !(error == ErrorCode.UnknownMemberId && commit.IsAnonymous && request.FillsGapsOnly))
-            return Rejected(request, error);
+            return decision.Reply(Rejected(request, error));
         entry?.Group?.OnCommitted(request.MemberId, decision);
         if (entry?.Group is not { } group)
             decision.Requester?.Audit($"created group/{request.GroupId}");
         else if (commit.IsAnonymous && !request.FillsGapsOnly)
             RecordIfReset(group, entry.Offsets, request, decision);
         var fence = new HoldFence(entry, request.MemberId, decision);
-        return Respond(request, (topic, partition) =>
+        var response = Respond(request, (topic, partition) =>
         {
             var id = new TopicPartition(topic.Name, partition.PartitionIndex);
             if (request.FillsGapsOnly && entry?.Offsets.Find(id.Topic, id.Partition) is { Offset: >= 0 })
@@ -47,6 +53,11 @@ internal static class OffsetCommits
                 return ErrorCode.None;
             return Commit(request, topic, partition, fence.OnCommit(id, partition.CommittedOffset), decision);
         });
+        if (!fence.MustDelayResponse)
+            return decision.Reply(response);
+        var delayed = new DeferredReply<OffsetCommitResponse>();
+        decision.Schedule(HoldFence.ResponseDelayMs, () => entry!.CommitsEndOffset, later => later.Resolve(delayed, response));
+        return decision.Defer(delayed);
     }
 
     /// <summary>
