@@ -195,6 +195,8 @@ public static class EventIds
     public const int TransactionsMoved = 7002;
     public const int TransactionTopicMissing = 7003;
     public const int TransactionTimedOut = 7004;
+    public const int TransactionOffsetsUnconfirmed = 7005;
+    public const int OrphanedOffsetsDiscarded = 7006;
 
     // 8000: audit
     public const int AccessDenied = 8101;

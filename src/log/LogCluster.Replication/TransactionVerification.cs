@@ -88,6 +88,12 @@ public sealed class TransactionVerification(PartitionLog log)
         return known.TransactionFirstOffset is null ? ErrorCode.DuplicateSequenceNumber : ErrorCode.InvalidProducerEpoch;
     }
 
+    /// <summary>Returns a marker that aborts a producer's open transaction, and changes no epoch; null if there is none.</summary>
+    public TransactionMarker? AbortMarkerOf(long producerId) =>
+        log.FindProducer(producerId) is { TransactionFirstOffset: not null } open
+            ? new(producerId, open.Epoch, new(IsCommit: false, Math.Max(open.CoordinatorEpoch, 0)), HasOwnEpoch: false)
+            : null;
+
     private static VerificationGuard GuardOf(ProducerState? known) => new(known?.EndedTransactionCount ?? 0);
 
     private static bool IsOpen(ProducerState? known, short producerEpoch) =>
@@ -103,4 +109,11 @@ public readonly record struct VerificationGuard(int EndedTransactionCount);
 /// <summary>The end of a transaction in one partition, as the coordinator sends it (WriteTxnMarkers).</summary>
 /// <param name="HasOwnEpoch">Each transaction has an epoch of its own, and the marker has the next one (KIP-890).</param>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct TransactionMarker(long ProducerId, short ProducerEpoch, EndTransactionMarker End, bool HasOwnEpoch);
+public readonly record struct TransactionMarker(long ProducerId, short ProducerEpoch, EndTransactionMarker End, bool HasOwnEpoch)
+{
+    /// <summary>The start time of the transaction; -1 if the sender does not name it. It is not stored.</summary>
+    public long StartedMs { get; init; } = -1;
+
+    /// <summary>Whether a group coordinator may acknowledge the marker without a flush (decision 0015).</summary>
+    public bool MaySkipFlush { get; init; }
+}

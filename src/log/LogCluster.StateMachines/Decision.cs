@@ -54,7 +54,11 @@ internal readonly record struct Decision(
 /// The part of a producer's transaction that a decision writes (KIP-98): records, which stay pending, or the marker that ends the
 /// transaction here.
 /// </summary>
-public readonly record struct TransactionPart(long ProducerId, short ProducerEpoch, EndTransactionMarker? Marker = null);
+public readonly record struct TransactionPart(long ProducerId, short ProducerEpoch, EndTransactionMarker? Marker = null)
+{
+    /// <summary>The headers of the marker's control record; null for none.</summary>
+    public IReadOnlyList<RecordHeader>? MarkerHeaders { get; init; }
+}
 
 /// <summary>A record that a command decides to write: a key and a value, either of which may be null.</summary>
 public readonly record struct StateRecord(ReadOnlyMemory<byte>? Key, ReadOnlyMemory<byte>? Value)

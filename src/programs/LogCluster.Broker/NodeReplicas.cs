@@ -60,7 +60,7 @@ internal sealed partial class NodeReplicas : IDisposable
             CoordinatorLog = probe.CoordinatorLog,
         };
         Groups = Parts.Add(new NodeGroups(Environment, probe, metrics));
-        Transactions = Parts.Add(new NodeTransactions(Environment, Groups.Coordinator, probe, metrics));
+        Transactions = Parts.Add(new NodeTransactions(Environment, Groups, probe, metrics));
         _maintenance = new(Environment, changed, metrics);
     }
 

@@ -32,6 +32,7 @@ internal static class RpcHandlers
         table.Add(RpcCalls.DescribeVisibility, (_, context) =>
             Task.FromResult<RpcResult<CallerVisibility>>(context.Access.DescribeVisibility())
         );
+        replicas.Transactions.PendingOffsets.AddTo(table);
         return table;
     }
 }

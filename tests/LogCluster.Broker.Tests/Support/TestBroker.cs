@@ -1,4 +1,5 @@
 using LogCluster.Broker.Parts;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Runtime;
@@ -57,6 +58,9 @@ internal sealed class TestBroker : IDisposable
     /// <summary>The features for the next <see cref="Start"/>.</summary>
     public NodeModules Modules { get; set; } = NodeModules.Default;
 
+    /// <summary>Changes the transaction coordinator's settings, from the next <see cref="Start"/> on.</summary>
+    public Func<TransactionSettings, TransactionSettings> Transactions { get; set; } = settings => settings;
+
     public SimulatedBucket Bucket => World.Bucket;
 
     public SimulatedNode Machine => _machine;
@@ -84,6 +88,7 @@ internal sealed class TestBroker : IDisposable
                 {
                     Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}"),
                     Replication = context => context with { Interleave = () => Interleave?.Invoke() },
+                    Transactions = Transactions,
                 }
             ),
         };

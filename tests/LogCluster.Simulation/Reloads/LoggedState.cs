@@ -40,7 +40,9 @@ internal static class LoggedState
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>
     public static StateFields OfGroups(GroupTable table, GroupTable live)
     {
-        var fields = new StateFields(DerivedOfGroups).Add("changes of offsets", table.Resets);
+        var fields = new StateFields(DerivedOfGroups)
+            .Add("changes of offsets", table.Resets)
+            .Add("unflushed transactions", table.Unflushed.All.ToList());
         foreach (var entry in table.All)
         {
             // An entry without offsets says no more than a missing one.
@@ -58,7 +60,14 @@ internal static class LoggedState
 
     public static StateFields OfTransactions(TransactionTable table)
     {
-        var fields = new StateFields("Waiting", "SeenOpenAtMs", nameof(TransactionEntry.Unmarked));
+        var fields = new StateFields(
+            "Waiting",
+            "SeenOpenAtMs",
+            nameof(TransactionEntry.Unmarked),
+            nameof(TransactionEntry.HasSeenEnd),
+            nameof(TransactionEntry.UnflushedPartitions),
+            nameof(TransactionEntry.UnflushedTopics)
+        );
         foreach (var entry in table.All)
             fields.Add($"transactional id {entry.Transaction.Id}", entry);
         return fields;

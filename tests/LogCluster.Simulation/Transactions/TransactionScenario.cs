@@ -87,7 +87,7 @@ public static class TransactionScenario
         // Sometimes another fault follows, and everything must be as it was.
         if (world.Random.Next(3) == 0)
         {
-            world.RunUntil(nemesis.Inject(ClusterFault.PowerLossOfAll), WorkMax, "the last fault");
+            world.RunUntil(nemesis.Inject(plan.LastFault), WorkMax, "the last fault");
             world.RunUntil(nemesis.Repair(), ProgressMax, "the second repair");
             Audit(1);
         }
@@ -157,6 +157,9 @@ internal sealed record TransactionPlan(
         ClusterFault.DiskFull,
         ClusterFault.NoRoomForPartitions,
     ];
+
+    /// <summary>The fault that follows the first audit in some seeds.</summary>
+    public ClusterFault LastFault { get; init; } = ClusterFault.PowerLossOfAll;
 
     public static TransactionPlan Of(Random random) => Of(random, nodes: random.Next(5) == 0 ? 3 : 1);
 

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
@@ -86,30 +87,29 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
         // The batches that wait for this request may hold all the memory of clients, on both brokers.
         context.Connection.UseBudget(interBrokerBudget);
         // Side by side, because one transaction may have to wait.
-        var running = request
-            .Transactions.Select(asked =>
-                (Asked: asked, Verified: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))
-            )
-            .ToList();
-        var response = new AddPartitionsToTxnResponse();
-        foreach (var (asked, verified) in running)
-        {
-            var results = await verified;
-            response.ResultsByTransaction.Add(
-                new() { TransactionalId = asked.TransactionalId, TopicResults = Describe(asked.Topics, partition => results[partition]) }
-            );
-        }
-
-        return response;
+        return new AddPartitionsToTxnResponse { ResultsByTransaction = await request.Transactions.Select(HandleAsync).InOrderAsync() };
     }
 
-    private Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> HandleAsync(
-        AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction asked,
-        IReadOnlyCollection<TopicPartition> partitions
+    private async Task<AddPartitionsToTxnResponse.AddPartitionsToTxnResult> HandleAsync(
+        AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction asked
     )
     {
         var producer = new TransactionalProducer(asked.TransactionalId, asked.ProducerId, asked.ProducerEpoch);
-        return asked.VerifyOnly ? VerifyAsync(producer, partitions) : AddAsync(producer, partitions, ofBroker: true);
+        var result = new AddPartitionsToTxnResponse.AddPartitionsToTxnResult { TransactionalId = asked.TransactionalId };
+        var errors = await RunAsync(asked.Topics, ofBroker: true, partitions => asked.OffsetsLeaderEpoch >= 0 && partitions.Count == 1
+                ? ClaimAsync(partitions.Single())
+            : asked.VerifyOnly ? VerifyAsync(producer, partitions)
+            : AddAsync(producer, partitions, ofBroker: true));
+        result.TopicResults = Describe(asked.Topics, partition => errors[partition]);
+        return result;
+
+        async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> ClaimAsync(TopicPartition partition)
+        {
+            var claim = new OffsetsClaim(asked.OffsetsLeaderEpoch, asked.OffsetTopics);
+            var grant = await transactions.ClaimOffsetsAsync(producer, partition, adds: !asked.VerifyOnly, claim, waits: false);
+            (result.StartTimeMs, result.MaySkipFlush) = (grant.StartedMs, grant.MaySkipFlush);
+            return new Dictionary<TopicPartition, ErrorCode> { [partition] = grant.Error };
+        }
     }
 
     private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddAsync(
@@ -274,7 +274,11 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
                 asked.ProducerEpoch,
                 end,
                 HasOwnEpoch: asked.TransactionVersion >= OwnEpochVersion
-            );
+            )
+            {
+                StartedMs = asked.StartTimeMs,
+                MaySkipFlush = asked.MaySkipFlush,
+            };
             return (
                 asked.ProducerId,
                 Topics: asked.Topics.ConvertAll(topic =>

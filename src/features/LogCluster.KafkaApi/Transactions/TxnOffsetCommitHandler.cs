@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Durability;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
@@ -16,8 +17,13 @@ namespace LogCluster.KafkaApi.Transactions;
 /// Handles TxnOffsetCommit 0-6: commits a group's offsets within a transaction. The transaction coordinator first verifies that the
 /// transaction includes the group's offsets partition, or adds that partition (v5+, KIP-890). Version 6 uses topic ids (KIP-1319).
 /// </summary>
-public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVerifier verifier, MetadataCache metadata, LiveConfig live)
-    : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
+public sealed class TxnOffsetCommitHandler(
+    GroupCoordinator groups,
+    PartitionVerifier verifier,
+    DurableTopics durable,
+    MetadataCache metadata,
+    LiveConfig live
+) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     /// <summary>The first version that implicitly adds the group's offsets partition to the transaction.</summary>
     private const short AddingVersion = 5;
@@ -62,14 +68,22 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
         if (request.Topics.Count == 0)
             return Respond(asked, Missing);
         var guard = groups.StartVerification(request);
-        if (guard is not null)
+        OffsetsClaim? claim = null;
+        // The transaction coordinator decides which offsets are flushed, so it must learn of every request (decision 0015).
+        if (!durable.IsEmpty || groups.PendingOffsets.MayHaveUnflushed(request.GroupId))
         {
-            var refusal = await VerifyAsync(request, context.Version, RenewGuard);
-            if (refusal != ErrorCode.None)
-                return Respond(asked, id => Exists(id) ? refusal : Missing(id));
+            if (groups.PendingOffsets.LeaderEpochOf(request.GroupId) is { } epoch)
+                claim = new(epoch, request.Topics.ConvertAll(topic => topic.Name));
+            else
+                return Respond(asked, id => Exists(id) ? groups.PendingOffsets.RefusalOf(request.GroupId) : Missing(id));
         }
 
-        var committed = await groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
+        var verifies = guard is not null && (live.Current.TransactionPartitionVerificationEnable || context.Version >= AddingVersion);
+        OffsetsGrant? grant = verifies || claim is not null ? await VerifyAsync(request, context.Version, claim, RenewGuard) : null;
+        if (grant is { Error: not ErrorCode.None and var refusal })
+            return Respond(asked, id => Exists(id) ? ForClient(refusal, context.Version) : Missing(id));
+
+        var committed = await groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id, grant);
         var errors = committed
             .Topics.SelectMany(topic =>
                 topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode))
@@ -92,15 +106,25 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
             image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true && !image.IsHidden(id.Topic);
     }
 
-    private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
+    private async ValueTask<OffsetsGrant> VerifyAsync(
+        TxnOffsetCommitRequest request,
+        short version,
+        OffsetsClaim? claim,
+        Func<bool> renewGuard
+    )
     {
-        if (!live.Current.TransactionPartitionVerificationEnable && version < AddingVersion)
-            return ErrorCode.None;
         if (metadata.Current.FindTopic(SystemTopic.Offsets.Name) is not { } topic)
-            return ErrorCode.NotCoordinator;
+            return new(ErrorCode.NotCoordinator);
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        return (await verifier.AddOrVerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
+        var adds = version >= AddingVersion;
+        return claim is null
+            ? new((await verifier.AddOrVerifyAsync(producer, [partition], adds, renewGuard))[partition])
+            : await verifier.ClaimOffsetsAsync(producer, partition, adds, claim.Value, renewGuard);
+    }
+
+    private static ErrorCode ForClient(ErrorCode error, short version) =>
+        error switch
         {
             // Clients retry this without looking for another coordinator.
             ErrorCode.ConcurrentTransactions
@@ -109,9 +133,8 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
             or ErrorCode.UnknownTopicOrPartition => ErrorCode.CoordinatorLoadInProgress,
             ErrorCode.ProducerFenced => ErrorCode.InvalidProducerEpoch,
             ErrorCode.TransactionAbortable when version < AbortableVersion => ErrorCode.InvalidTxnState,
-            var error => error,
+            _ => error,
         };
-    }
 
     private static TxnOffsetCommitResponse Respond(
         List<TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic> topics,

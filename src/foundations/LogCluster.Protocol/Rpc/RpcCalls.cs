@@ -85,6 +85,12 @@ public static class RpcCalls
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendLinkFrame { get; } =
         new(RpcId.SendLinkFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
 
+    // Unflushed transactional offsets, between coordinators.
+    public static RpcCall<FlushPendingOffsetsRequest, EmptyMessage> FlushPendingOffsets { get; } =
+        new(RpcId.FlushPendingOffsets, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<CheckTransactionRequest, EmptyMessage> CheckTransaction { get; } =
+        new(RpcId.CheckTransaction, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+
     // RocketMQ requests, between brokers.
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendRocketMqFrame { get; } =
         new(RpcId.SendRocketMqFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);

@@ -83,7 +83,13 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
     }
 
     /// <summary>Writes this marker to the builder, as a transactional batch with one control record for the given producer.</summary>
-    public void AppendTo(RecordBatchBuilder builder, long producerId, short producerEpoch, long timestampMs)
+    public void AppendTo(
+        RecordBatchBuilder builder,
+        long producerId,
+        short producerEpoch,
+        long timestampMs,
+        IReadOnlyList<RecordHeader>? headers = null
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         Span<byte> key = stackalloc byte[ControlRecordKey.SizeBytes];
@@ -95,6 +101,6 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
         builder.IsTransactional = true;
         builder.ProducerId = producerId;
         builder.ProducerEpoch = producerEpoch;
-        builder.Append(timestampMs, new NullableBytes(key), new NullableBytes(value));
+        builder.Append(timestampMs, new NullableBytes(key), new NullableBytes(value), headers);
     }
 }

@@ -20,7 +20,8 @@ public sealed class DurableTopics
     /// <summary>Whether any log needs a flush filter. A durable AMQP queue needs one even if it reads a non-durable topic.</summary>
     public bool NeedsFilters => !_isEmpty || _image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
 
-    internal bool IsEmpty => _isEmpty;
+    /// <summary>Whether the cluster has no durable topic.</summary>
+    public bool IsEmpty => _isEmpty;
 
     /// <summary>Evaluates the topics that were created, reconfigured or deleted.</summary>
     public void Apply(MetadataImage image, NodeConfig node, IEnumerable<Uuid> changed)
@@ -58,6 +59,10 @@ public sealed class DurableTopics
 
     /// <inheritdoc cref="MayContain(string)"/>
     internal bool MayContain(Uuid topicId) => !_image.TopicNamesById.ContainsKey(topicId) || _ids.ContainsKey(topicId);
+
+    /// <summary>Returns whether a topic may be durable, or is an exchange whose messages may reach a durable topic.</summary>
+    public bool MayReach(string topic) =>
+        MayContain(topic) || Array.Exists(TargetsOf(topic), target => MayContain(target) || TargetsOf(target).Length > 0);
 
     private string[] TargetsOf(string exchange) =>
         [

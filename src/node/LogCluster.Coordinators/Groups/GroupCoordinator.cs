@@ -5,6 +5,7 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
@@ -51,6 +52,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>The service that handles the groups of RocketMQ clients.</summary>
     public RocketMqGroupService RocketMq => new(this);
+
+    /// <summary>The service that handles unflushed transactional offsets.</summary>
+    public PendingOffsetService PendingOffsets => new(_shards, settings.CommitTimeout);
 
     /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
@@ -196,11 +200,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>Commits offsets within a transaction. They take effect when the transaction commits (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
+    /// <param name="grant">The transaction coordinator's response to an <see cref="OffsetsClaim"/>; null if it was not asked.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
         TxnOffsetCommitRequest request,
         short version,
         VerificationGuard? verified,
-        Func<string, Uuid> topicIdOf
+        Func<string, Uuid> topicIdOf,
+        OffsetsGrant? grant = null
     )
     {
         var partitions = request.Topics.SelectMany(
@@ -217,7 +223,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
                     HasRoomForOffsets(machine, request.GroupId, partitions) && HasMemory(machine, request.GroupId, bytes, requester: null)
                         ? log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None
                         : ErrorCode.PolicyViolation,
-                    topicIdOf
+                    topicIdOf,
+                    grant
                 ),
             error =>
                 TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
@@ -233,7 +240,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) =>
         _shards.RunAsync(
             partition,
-            (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.VerifyMarker(marker) ?? ErrorCode.None),
+            (machine, log) => machine.EndTransaction(marker, log.Transactions?.VerifyMarker(marker) ?? ErrorCode.None),
             error => error,
             settings.CommitTimeout,
             hasOwnBatch: true

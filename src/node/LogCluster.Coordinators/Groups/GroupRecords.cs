@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
@@ -17,7 +18,15 @@ internal static class GroupRecords
     /// <summary>The only version with an expiry time. It has neither leader epoch nor topic id.</summary>
     private const short ExpiringOffsetCommitVersion = 1;
 
-    public static StateRecord Offset(string groupId, string topic, int partition, CommittedOffset offset)
+    /// <summary>Builds the record of a committed or pending offset.</summary>
+    /// <param name="unflushed">The transaction of a pending offset that skips the flush; otherwise null.</param>
+    public static StateRecord Offset(
+        string groupId,
+        string topic,
+        int partition,
+        CommittedOffset offset,
+        TransactionIdentity? unflushed = null
+    )
     {
         var value = new OffsetCommitValue
         {
@@ -26,6 +35,8 @@ internal static class GroupRecords
             Metadata = offset.Metadata,
             CommitTimestamp = offset.CommitTimestampMs,
             ReplacedUnderHold = offset.ReplacedUnderHold ?? -1,
+            UnflushedTransactionalId = unflushed?.TransactionalId ?? "",
+            UnflushedStartTimeMs = unflushed?.StartedMs ?? -1,
         };
         var version = OffsetCommitVersion;
         if (offset.ExpireTimestampMs is { } expireMs)

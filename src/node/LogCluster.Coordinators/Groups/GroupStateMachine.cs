@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.RocketMq;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
@@ -24,7 +25,12 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     /// <summary>The shard's state and services for commands; null until this node is the leader.</summary>
     private GroupShard? _led;
 
+    private volatile OrphanSweep? _orphans;
+
     public GroupTable Table => _table;
+
+    /// <inheritdoc cref="OrphanSweep.IsActive"/>
+    public bool MayHaveUnflushedOffsets => _orphans is { IsActive: true };
 
     public bool HasDerivedState => true;
 
@@ -56,7 +62,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public void Reset()
     {
         _table.Clear();
-        _led = null;
+        (_led, _orphans) = (null, null);
     }
 
     public Decision<NoReply> OnLeading(HostTimers timers)
@@ -65,6 +71,9 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         foreach (var entry in _table.All)
             entry.Group?.Resume(DecisionFor(entry));
         ScheduleExpiry(NewDecision(0));
+        _orphans = new(_led, transaction => context.CheckOrphans(shard, transaction));
+        if (_table.Unflushed.All.Count > 0)
+            _orphans.Start();
         return default(NoReply);
     }
 
@@ -114,12 +123,23 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         TxnOffsetCommitRequest request,
         short version,
         ErrorCode refusal,
-        Func<string, Uuid> topicIdOf
+        Func<string, Uuid> topicIdOf,
+        OffsetsGrant? grant
     )
     {
         var entry = _table.Find(request.GroupId);
         var decision = DecisionFor(entry);
-        var response = TransactionalCommits.Decide(entry, request, version, refusal, topicIdOf, decision);
+        // The producer retries until the sweep has discarded the orphans, which this transaction's marker would otherwise commit.
+        if (refusal == ErrorCode.None && _table.Unflushed.BelongToOther(request.ProducerId, grant?.StartedMs ?? -1))
+            refusal = ErrorCode.CoordinatorLoadInProgress;
+        TransactionIdentity? unflushed = null;
+        if (grant is { MaySkipFlush: true, StartedMs: var startedMs })
+        {
+            unflushed = new(request.TransactionalId, request.ProducerId, startedMs);
+            _orphans!.Start();
+        }
+
+        var response = TransactionalCommits.Decide(entry, request, version, refusal, topicIdOf, unflushed, decision);
         return decision.RecordCount == 0
             ? decision.Reply(response)
             : decision.Reply(response) with
@@ -130,12 +150,19 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
 
     /// <summary>Writes the marker that commits or aborts a transaction's pending offsets.</summary>
     /// <param name="refusal">The result of the log's marker validation.</param>
-    public static Decision<ErrorCode> EndTransaction(TransactionMarker marker, ErrorCode refusal) =>
+    public Decision<ErrorCode> EndTransaction(TransactionMarker marker, ErrorCode refusal) =>
         refusal switch
         {
+            // A coordinator that lost its latest records repeats an earlier marker, which must not end a later transaction.
+            ErrorCode.None when marker.StartedMs >= 0 && _table.Unflushed.BelongToOther(marker.ProducerId, marker.StartedMs) =>
+                ErrorCode.None,
             ErrorCode.None => new Decision<ErrorCode>([], ErrorCode.None)
             {
-                Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End),
+                Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End)
+                {
+                    MarkerHeaders =
+                        marker.MaySkipFlush && _table.Unflushed.Find(marker.ProducerId) is not null ? UnflushedOffsets.MarkerHeaders : null,
+                },
             },
             // The log has the marker already. Without an offset the reply waits until everything in the log is committed.
             ErrorCode.DuplicateSequenceNumber => ErrorCode.None,

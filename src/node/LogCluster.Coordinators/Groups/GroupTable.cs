@@ -32,6 +32,8 @@ internal sealed class GroupTable
 
     public PendingOffsets Pending { get; }
 
+    public UnflushedOffsets Unflushed { get; } = new();
+
     public ResetHistory Resets { get; } = new();
 
     /// <summary>The groups, in the order of their ids.</summary>
@@ -73,6 +75,7 @@ internal sealed class GroupTable
         GroupCounts.Clear();
         OffsetCounts.Clear();
         Pending.Clear();
+        Unflushed.Clear();
         Resets.Clear();
         RemovalEndOffset = MarkerEndOffset = 0;
     }
@@ -128,6 +131,7 @@ internal sealed class GroupTable
     /// </summary>
     public void ApplyMarker(AppliedMarker end)
     {
+        Unflushed.Remove(end.ProducerId);
         foreach (var (key, offset) in Pending.Remove(end.ProducerId))
         {
             var entry = GetOrAdd(key.GroupId);
@@ -167,9 +171,16 @@ internal sealed class GroupTable
         entry.Group ??= new ClassicGroup(key.GroupId);
         var offset = CommittedOffset.From(value, record.Offset);
         if (record.IsPending)
+        {
             Pending.Add(record.TransactionalProducerId, key, offset);
+            if (value.UnflushedTransactionalId.Length > 0)
+                Unflushed.Add(new(value.UnflushedTransactionalId, record.TransactionalProducerId, value.UnflushedStartTimeMs));
+        }
         else
+        {
             SetOffset(entry, key, offset);
+        }
+
         Charge(entry);
     }
 

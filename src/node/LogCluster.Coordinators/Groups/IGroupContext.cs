@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Shards;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -21,6 +22,12 @@ public interface IGroupContext : ICoordinatorContext
 
     /// <summary>Called when a request is rejected for lack of group memory.</summary>
     void OnMemoryShort(string groupId) { }
+
+    /// <summary>
+    /// Starts asking a transaction's coordinator whether a marker will follow, and otherwise discards its pending offsets in a partition.
+    /// It need not retry, because the next sweep calls it again.
+    /// </summary>
+    void CheckOrphans(int partition, TransactionIdentity transaction) { }
 
     void OnRebalanced(GroupRebalance rebalance) { }
 

@@ -178,7 +178,7 @@ public sealed class CoordinatorShards<TMachine>(
             ? limit
             : null;
 
-    private ErrorCode NotLeading(int partition) =>
+    internal ErrorCode NotLeading(int partition) =>
         context.IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;
 
     public async Task StopAsync()

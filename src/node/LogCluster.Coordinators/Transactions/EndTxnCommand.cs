@@ -48,6 +48,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
             return false;
         return current.ProducerId == producer.ProducerId
             ? current.ProducerEpoch == producer.ProducerEpoch + 1
+                || (producer.ProducerEpoch >= 0 && current.ReplacedEpoch == producer.ProducerEpoch)
             : current.PreviousProducerId == producer.ProducerId
                 && producer.ProducerEpoch == Transaction.EpochMax
                 && current.ProducerEpoch == 0;

@@ -31,4 +31,10 @@ public sealed record PendingMarkers(
     /// one, which has the same epoch.
     /// </summary>
     public required long DecisionEndOffset { get; init; }
+
+    /// <summary>The start time of the transaction; see <see cref="TransactionIdentity"/>.</summary>
+    public long StartedMs { get; init; } = -1;
+
+    /// <summary>Whether the markers for the transaction's offsets may be acknowledged without a flush (decision 0015).</summary>
+    public bool MaySkipFlush { get; init; }
 }

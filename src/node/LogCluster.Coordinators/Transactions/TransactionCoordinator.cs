@@ -38,6 +38,9 @@ public sealed class TransactionCoordinator : ICoordinator
     /// <summary>Sends outcomes to queues, once the queue service has started.</summary>
     public ExtensionPoint<IQueueOutcomeSender> Queues { get; } = new();
 
+    /// <summary>Reaches the group coordinators, for the commit of a transaction with unflushed offsets.</summary>
+    public ExtensionPoint<IOffsetsFlusher> Offsets { get; } = new();
+
     public int PartitionCount
     {
         get => _shards.PartitionCount;
@@ -149,6 +152,35 @@ public sealed class TransactionCoordinator : ICoordinator
             );
     }
 
+    /// <summary>
+    /// Adds a <c>__consumer_offsets</c> partition to a transaction or verifies it, and decides whether its next offsets must be flushed.
+    /// </summary>
+    /// <param name="waits">As in <see cref="AddPartitionsAsync"/>.</param>
+    public Task<OffsetsGrant> ClaimOffsetsAsync(
+        TransactionalProducer producer,
+        TopicPartition partition,
+        bool adds,
+        OffsetsClaim claim,
+        bool waits
+    )
+    {
+        if (producer.TransactionalId.Length == 0)
+            return Task.FromResult(new OffsetsGrant(ErrorCode.InvalidRequest));
+        return waits ? AfterEndAsync(producer.TransactionalId, ClaimAsync, grant => grant.Error) : ClaimAsync();
+
+        Task<OffsetsGrant> ClaimAsync() =>
+            _shards.RunAsync(
+                producer.TransactionalId,
+                machine => machine.ClaimOffsets(producer, partition, adds, claim),
+                error => new OffsetsGrant(error),
+                _settings.CommitTimeout
+            );
+    }
+
+    /// <summary>Returns TRANSACTIONAL_ID_NOT_FOUND if a transaction is certainly complete or lost, so that no marker will follow.</summary>
+    public Task<ErrorCode> CheckAsync(TransactionIdentity transaction) =>
+        _shards.RunAsync(transaction.TransactionalId, machine => machine.Check(transaction), error => error, _settings.CommitTimeout);
+
     /// <summary>Validates a producer, and returns the partitions in its open transaction.</summary>
     public Task<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> VerifyPartitionsAsync(TransactionalProducer producer)
     {
@@ -181,11 +213,12 @@ public sealed class TransactionCoordinator : ICoordinator
             {
                 if (request.Committed)
                     await Commits.WaitAsync();
-                return await GrantAsync(producer.TransactionalId, (machine, freshId) =>
+                var grant = await GrantAsync(producer.TransactionalId, (machine, freshId) =>
                     !request.Committed || Commits.TryPass()
                         ? machine.End(new EndTxnCommand(producer, request.Committed, hasOwnEpoch, freshId))
                         : ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions)
                 );
+                return grant == ProducerGrant.NeedsFlush ? ProducerGrant.Rejected(await FlushOffsetsAsync(producer)) : grant;
             },
             grant => grant.Error
         );
@@ -195,6 +228,32 @@ public sealed class TransactionCoordinator : ICoordinator
             ProducerId = next.ProducerId,
             ProducerEpoch = next.ProducerEpoch,
         };
+    }
+
+    /// <summary>Flushes the offsets of an open transaction. Returns CONCURRENT_TRANSACTIONS on success, to retry the commit.</summary>
+    private async Task<ErrorCode> FlushOffsetsAsync(TransactionalProducer producer)
+    {
+        var (id, timeout) = (producer.TransactionalId, _settings.CommitTimeout);
+        if (await _shards.RunAsync(id, machine => machine.ListUnflushed(id), _ => null, timeout, mayWrite: false) is not { } unflushed)
+            return ErrorCode.CoordinatorNotAvailable;
+        var transaction = new TransactionIdentity(id, producer.ProducerId, unflushed.StartedMs);
+        foreach (var (partition, leaderEpoch) in unflushed.Partitions)
+        {
+            var flushed = await Offsets.Required.FlushAsync(producer, partition, leaderEpoch);
+            if (flushed is not (ErrorCode.None or ErrorCode.FencedLeaderEpoch))
+                return ErrorCode.CoordinatorNotAvailable;
+            var isLost = flushed != ErrorCode.None;
+            var error = await _shards.RunAsync(
+                id,
+                machine => machine.OnOffsetsFlushed(transaction, partition, isLost),
+                code => code,
+                timeout
+            );
+            if (error != ErrorCode.None)
+                return error;
+        }
+
+        return ErrorCode.ConcurrentTransactions;
     }
 
     /// <summary>

@@ -43,6 +43,15 @@ internal class TransactionRules
         transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
 
     /// <summary>
+    /// Returns whether an unflushed transaction may commit with a durable topic. A coordinator that has not seen its start cannot know
+    /// whether a power failure has lost its offsets, and the commit would then make the output durable without them.
+    /// </summary>
+    public virtual bool MayEscalate(bool hasSeenStart) => hasSeenStart;
+
+    /// <summary>Returns whether such a commit must first flush its offsets, which must be durable before the outcome is.</summary>
+    public virtual bool MustFlushOffsets(int unflushedCount) => unflushedCount > 0;
+
+    /// <summary>
     /// Returns the transaction state to persist, which must include every field. Without the replaced epoch, the next coordinator would
     /// fence a producer that retries its epoch bump (KAFKA-20357).
     /// </summary>

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
@@ -106,12 +107,13 @@ internal sealed class TransactionStateMachine(
         // The client retries after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
-        var isExhausted = Rules.IsExhausted(current.ProducerEpoch);
+        var isExhausted = Rules.IsExhausted(entry.EpochBound);
         if (ProducerInits.IsRetry(current, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        return Write(ProducerInits.Next(current, init, isExhausted ? init.FreshProducerId : null, WallClockMs), ProducerGrant.OfNext);
+        var latest = current with { ProducerEpoch = entry.EpochBound };
+        return Write(ProducerInits.Next(latest, init, isExhausted ? init.FreshProducerId : null, WallClockMs), ProducerGrant.OfNext);
     }
 
     /// <summary>
@@ -149,20 +151,60 @@ internal sealed class TransactionStateMachine(
         var current = entry!.Transaction;
         if (!Rules.MayBegin(current))
             return Reply(entry, ErrorCode.ConcurrentTransactions);
-        var isOngoing = current.State == TransactionState.Ongoing;
-        if (isOngoing && partitions.All(current.Partitions.Contains))
+        if (current.State == TransactionState.Ongoing && partitions.All(current.Partitions.Contains))
             return Reply(entry, ErrorCode.None);
-        return Write(
-            current.To(TransactionState.Ongoing, WallClockMs) with
-            {
-                Partitions = current.Partitions.Union(partitions),
-                StartedMs = isOngoing ? current.StartedMs : WallClockMs,
-                ClientVersion = clientVersion,
-                ReplacedEpoch = Transaction.NoEpoch,
-            },
-            _ => ErrorCode.None
-        );
+        return Write(current.Including(partitions, clientVersion, WallClockMs), _ => ErrorCode.None);
     }
+
+    /// <summary>Adds or verifies a <c>__consumer_offsets</c> partition, and decides whether its next offsets must be flushed.</summary>
+    public Decision<OffsetsGrant> ClaimOffsets(TransactionalProducer producer, TopicPartition partition, bool adds, OffsetsClaim claim)
+    {
+        var entry = Table.Find(producer.TransactionalId);
+        if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
+            return Reply(entry, new OffsetsGrant(error));
+        var current = entry!.Transaction;
+        if (!Rules.MayBegin(current))
+            return Reply(entry, new OffsetsGrant(ErrorCode.ConcurrentTransactions));
+        var isIncluded = current.State == TransactionState.Ongoing && current.Partitions.Contains(partition);
+        if (!isIncluded && !adds)
+            return Reply(entry, new OffsetsGrant(ErrorCode.TransactionAbortable));
+        var next = isIncluded ? current : current.Including([partition], Transaction.OwnEpochVersion, WallClockMs);
+        if ((context.TracksOffsetDurability || next.Durability != OffsetDurability.Unknown) && claim.Topics.Exists(context.IsDurable))
+            next = next with { Durability = next.Durability.WithDurableOffsets() };
+        var grant = new OffsetsGrant(ErrorCode.None, next.StartedMs, MaySkipFlush: next.Durability == OffsetDurability.Unflushed);
+        if (grant.MaySkipFlush)
+            entry.AddUnflushed(partition.Partition, claim);
+        return isIncluded && next.Durability == current.Durability ? Reply(entry, grant) : Write(next, _ => grant);
+    }
+
+    /// <summary>Lists the partitions with unflushed offsets of the producer's open transaction, each with its leader epoch.</summary>
+    public Decision<(long StartedMs, ImmutableSortedDictionary<int, int> Partitions)?> ListUnflushed(string transactionalId) =>
+        Table.Find(transactionalId) is { } entry ? (entry.Transaction.StartedMs, entry.UnflushedPartitions) : null;
+
+    /// <summary>Records that a partition has flushed the offsets of a transaction, or aborts the transaction if they may be lost.</summary>
+    public Decision<ErrorCode> OnOffsetsFlushed(TransactionIdentity transaction, int partition, bool isLost)
+    {
+        var entry = Table.Find(transaction.TransactionalId);
+        if (entry is not { Transaction.State: TransactionState.Ongoing } || !IsOpen(entry, transaction))
+            return Reply(entry, ErrorCode.None);
+        if (isLost)
+            return AbortUnconfirmed(entry, ErrorCode.ProducerFenced);
+        entry.UnflushedPartitions = entry.UnflushedPartitions.Remove(partition);
+        return Reply(entry, ErrorCode.None);
+    }
+
+    /// <summary>
+    /// Returns TRANSACTIONAL_ID_NOT_FOUND if a transaction is neither open nor ending. That reply waits for a tombstone of the invalid
+    /// empty id, which a deposed coordinator cannot commit: it does not know the transactions of its successor.
+    /// </summary>
+    public Decision<ErrorCode> Check(TransactionIdentity transaction) =>
+        Table.Find(transaction.TransactionalId) is { } entry && IsOpen(entry, transaction)
+            ? Reply(entry, ErrorCode.None)
+            : new([TransactionRecords.Tombstone("")], ErrorCode.TransactionalIdNotFound);
+
+    private static bool IsOpen(TransactionEntry entry, TransactionIdentity identity) =>
+        entry.Transaction is { State: TransactionState.Ongoing } or { IsEnding: true }
+        && (entry.Transaction.ProducerId, entry.Transaction.StartedMs) == (identity.ProducerId, identity.StartedMs);
 
     /// <summary>
     /// Returns the partitions in the producer's open transaction. The caller rejects others with TRANSACTION_ABORTABLE (KIP-890).
@@ -203,8 +245,44 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ProducerGrant.OfNext(current));
         if (end.HasOwnEpoch && Rules.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        var next = end.Next(current, Rules, WallClockMs);
+        var durability = end.IsCommit ? DurabilityAtCommit(entry) : current.Durability;
+        if (current.Durability is OffsetDurability.Unflushed or OffsetDurability.Escalating && durability == OffsetDurability.Durable)
+        {
+            if (!Rules.MayEscalate(hasSeenStart: entry.HasSeenEnd))
+                return AbortUnconfirmed(entry, ProducerGrant.Rejected(ErrorCode.ProducerFenced));
+            if (Rules.MustFlushOffsets(entry.UnflushedPartitions.Count))
+                return Reply(entry, ProducerGrant.NeedsFlush);
+        }
+
+        entry.HasSeenEnd = true;
+        var next = end.Next(current, Rules, WallClockMs) with { Durability = durability };
+        if (end.HasOwnEpoch && next.NextProducer.ProducerEpoch % OffsetDurabilities.CheckpointInterval == 0)
+            next = next with { Durability = durability.AtCheckpoint() };
         return Write(end.HasOwnEpoch ? next with { ReplacedEpoch = current.ProducerEpoch } : next, ProducerGrant.OfNext);
+    }
+
+    private OffsetDurability DurabilityAtCommit(TransactionEntry entry)
+    {
+        var ongoing = entry.Transaction;
+        return ongoing.Durability switch
+        {
+            OffsetDurability.Unknown when context.TracksOffsetDurability && HasOffsets() => WritesDurably()
+                ? OffsetDurability.Durable
+                : OffsetDurability.Checkpoint,
+            OffsetDurability.Unflushed when WritesDurably() || entry.UnflushedTopics.Any(context.IsDurable) => OffsetDurability.Durable,
+            OffsetDurability.Escalating => OffsetDurability.Durable,
+            var unchanged => unchanged,
+        };
+
+        bool HasOffsets() => ongoing.Partitions.Any(partition => partition.Topic == SystemTopic.Offsets.Name);
+
+        bool WritesDurably() => ongoing.Partitions.Any(partition => context.IsDurable(partition.Topic));
+    }
+
+    private Decision<TReply> AbortUnconfirmed<TReply>(TransactionEntry entry, TReply reply)
+    {
+        context.OnOffsetsUnconfirmed(entry.Transaction.Id);
+        return Write(Fence(entry) with { Durability = OffsetDurability.Durable }, _ => reply);
     }
 
     /// <summary>
@@ -313,9 +391,12 @@ internal sealed class TransactionStateMachine(
     {
         var ongoing = entry.Transaction;
         Invariant.Check(ongoing.State == TransactionState.Ongoing);
+        var fencingEpoch = Rules.EpochAfter(entry.EpochBound);
+        entry.HasSeenEnd = true;
         return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
-            ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
+            ProducerEpoch = fencingEpoch,
+            Durability = ongoing.Durability.AtCheckpoint(),
             ReplacedEpoch = ongoing.ProducerEpoch,
             ClientVersion = context.TransactionVersion,
         };
@@ -337,6 +418,8 @@ internal sealed class TransactionStateMachine(
             )
             {
                 DecisionEndOffset = entry.EndOffset,
+                StartedMs = ending.StartedMs,
+                MaySkipFlush = ending.Durability == OffsetDurability.Unflushed,
             }
         );
     }

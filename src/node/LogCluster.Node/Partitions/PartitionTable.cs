@@ -51,13 +51,13 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// </summary>
     private volatile StrongBox<Partition[]?> _sorted = new();
 
-    private readonly DurableTopics _durable = new();
-
     private MetadataImage _image = MetadataImage.Empty;
 
     public LogDirectorySet Directories => directories;
 
     public DeletedLogs Deleted { get; } = new();
+
+    public DurableTopics Durable { get; } = new();
 
     /// <summary>
     /// Called under the lock when a partition's log directory differs from the metadata. Receives the actual directory id.
@@ -199,7 +199,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     private void ApplyAll(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
-        var before = (_durable.NeedsFilters, _image.HasSchemaRegistry);
+        var before = (Durable.NeedsFilters, _image.HasSchemaRegistry);
         _image = image;
         foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
             _preferredDirectories.Remove(gone);
@@ -207,9 +207,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         foreach (var topicId in touched.Where(id => image.FindTopic(id) is null))
             RemoveAll(topicId);
         var affected = config.Apply(image) ? image.Topics.Values : touched.Select(image.FindTopic).OfType<TopicImage>();
-        _durable.Apply(image, config.Current, touched.Union(affected.Select(topic => topic.Id)));
+        Durable.Apply(image, config.Current, touched.Union(affected.Select(topic => topic.Id)));
         // The settings of system topics and exchanges depend on these two properties of the cluster.
-        if (before != (_durable.NeedsFilters, image.HasSchemaRegistry))
+        if (before != (Durable.NeedsFilters, image.HasSchemaRegistry))
             affected = image.Topics.Values;
         foreach (var topic in affected)
             ApplyTopic(topic);
@@ -234,7 +234,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     private PartitionSettings SettingsOf(TopicImage topic) =>
-        TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf, _durable);
+        TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf, Durable);
 
     /// <summary>Applies a change to one partition. A failure is reported, and does not affect other partitions.</summary>
     private bool TryChange(TopicPartition name, Action change)

@@ -116,7 +116,11 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
             pending.Producer.ProducerEpoch,
             new EndTransactionMarker(pending.IsCommit, pending.CoordinatorEpoch),
             pending.HasOwnEpoch
-        );
+        )
+        {
+            StartedMs = pending.StartedMs,
+            MaySkipFlush = pending.MaySkipFlush,
+        };
         var writing = partitions.Select(partition => (Partition: partition, Error: writer.WriteAsync(marker, partition))).ToList();
         var results = new List<(TopicPartition Partition, ErrorCode Error)>();
         foreach (var (partition, error) in writing)
@@ -137,6 +141,8 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
             TransactionResult = pending.IsCommit,
             CoordinatorEpoch = pending.CoordinatorEpoch,
             TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
+            StartTimeMs = partitions.Exists(partition => partition.Topic == SystemTopic.Offsets.Name) ? pending.StartedMs : -1,
+            MaySkipFlush = pending.MaySkipFlush,
         };
         foreach (var (topic, indexes) in partitions.ByTopic())
             marker.Topics.Add(new() { Name = topic, PartitionIndexes = indexes });

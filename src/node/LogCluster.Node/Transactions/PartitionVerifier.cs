@@ -37,13 +37,11 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
         Func<bool> renewGuards
     )
     {
-        var startedAt = time.GetTimestamp();
         var results = All(partitions, ErrorCode.CoordinatorNotAvailable);
         if (router.ShardOf(SystemTopic.Transactions, producer.TransactionalId) is not { } shard)
             return results;
-        await router.RetryAsync(FirstPause, PauseMax, async () =>
+        var isCurrent = await RetryAsync(renewGuards, async () =>
         {
-            renewGuards();
             var verified = await router.CallAsync(
                 [shard],
                 _ => VerifyHereAsync(producer, partitions, adds),
@@ -53,13 +51,68 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
             results = All(partitions, ErrorCode.CoordinatorNotAvailable);
             foreach (var (partition, error) in verified)
                 results[partition] = error;
-            // A marker that arrived after the request ended the previous transaction, or this one.
-            var hasMarkerArrived = renewGuards();
-            if (hasMarkerArrived)
-                results = All(partitions, ErrorCode.ConcurrentTransactions);
-            return !results.ContainsValue(ErrorCode.ConcurrentTransactions) || time.GetElapsedTime(startedAt) > EndTimeout;
+            return !results.ContainsValue(ErrorCode.ConcurrentTransactions);
         });
-        return results;
+        return isCurrent ? results : All(partitions, ErrorCode.ConcurrentTransactions);
+    }
+
+    /// <summary>
+    /// Adds or verifies a <c>__consumer_offsets</c> partition as <see cref="AddOrVerifyAsync"/> does, and asks whether its next offsets
+    /// must be flushed (decision 0015).
+    /// </summary>
+    public async Task<OffsetsGrant> ClaimOffsetsAsync(
+        TransactionalProducer producer,
+        TopicPartition partition,
+        bool adds,
+        OffsetsClaim claim,
+        Func<bool> renewGuards
+    )
+    {
+        var unreachable = new OffsetsGrant(ErrorCode.CoordinatorNotAvailable);
+        var grant = unreachable;
+        var isCurrent = await RetryAsync(renewGuards, async () =>
+        {
+            grant = await router.CallAsync(
+                router.ShardOf(SystemTopic.Transactions, producer.TransactionalId),
+                () => coordinator.ClaimOffsetsAsync(producer, partition, adds, claim, waits: true),
+                ClaimThereAsync,
+                unreachable
+            );
+            return grant.Error != ErrorCode.ConcurrentTransactions;
+        });
+        return isCurrent ? grant : new(ErrorCode.ConcurrentTransactions);
+
+        async Task<OffsetsGrant> ClaimThereAsync(NodeId leader)
+        {
+            var asked = RequestOf(producer, [partition], adds);
+            (asked.OffsetsLeaderEpoch, asked.OffsetTopics) = claim;
+            using var response = await router.SendAsync(
+                leader,
+                new AddPartitionsToTxnRequest { Transactions = [asked] },
+                AddPartitionsVersion
+            );
+            return response.Body.ResultsByTransaction is [{ TopicResults: [{ ResultsByPartition: [var result] }] } transaction]
+                ? new(result.PartitionErrorCode, transaction.StartTimeMs, transaction.MaySkipFlush)
+                : unreachable;
+        }
+    }
+
+    /// <summary>
+    /// Repeats an attempt while the producer's previous transaction is ending. Returns false if a marker arrived during the last attempt:
+    /// it ended the previous transaction, or this one.
+    /// </summary>
+    /// <param name="attempt">Returns false if the coordinator responded with CONCURRENT_TRANSACTIONS.</param>
+    private async Task<bool> RetryAsync(Func<bool> renewGuards, Func<Task<bool>> attempt)
+    {
+        var (startedAt, hasMarkerArrived) = (time.GetTimestamp(), false);
+        await router.RetryAsync(FirstPause, PauseMax, async () =>
+        {
+            renewGuards();
+            var isDone = await attempt();
+            hasMarkerArrived = renewGuards();
+            return (isDone && !hasMarkerArrived) || time.GetElapsedTime(startedAt) > EndTimeout;
+        });
+        return !hasMarkerArrived;
     }
 
     private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyHereAsync(
@@ -86,8 +139,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
     private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) =>
         partitions.ToDictionary(partition => partition, _ => result);
 
-    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyThereAsync(
-        NodeId leader,
+    private static AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction RequestOf(
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
         bool adds
@@ -102,6 +154,17 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
         };
         foreach (var (topic, indexes) in partitions.ByTopic())
             asked.Topics.Add(new() { Name = topic, Partitions = indexes });
+        return asked;
+    }
+
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyThereAsync(
+        NodeId leader,
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds
+    )
+    {
+        var asked = RequestOf(producer, partitions, adds);
         using var response = await router.SendAsync(leader, new AddPartitionsToTxnRequest { Transactions = [asked] }, AddPartitionsVersion);
         return
         [

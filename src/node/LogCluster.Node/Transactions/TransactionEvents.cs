@@ -16,6 +16,22 @@ public static partial class TransactionEvents
     public static partial void LogTransactionTimedOut(this ILogger logger, string transaction, Duration duration, int count);
 
     [LoggerMessage(
+        EventId = EventIds.TransactionOffsetsUnconfirmed,
+        Level = LogLevel.Warning,
+        Message = "Aborted transaction {Transaction}, because it is its producer's first to use a durable topic, and a coordinator "
+            + "failover may have lost its unflushed offsets. The application must reinitialize the producer and retry"
+    )]
+    public static partial void LogTransactionOffsetsUnconfirmed(this ILogger logger, string transaction);
+
+    [LoggerMessage(
+        EventId = EventIds.OrphanedOffsetsDiscarded,
+        Level = LogLevel.Warning,
+        Message = "Discarded the pending offsets of transaction {Transaction} in {Partition}, because a power failure lost the "
+            + "transaction or its marker. The group resumes from its previously committed offsets"
+    )]
+    public static partial void LogOrphanedOffsetsDiscarded(this ILogger logger, string transaction, TopicPartition partition);
+
+    [LoggerMessage(
         EventId = EventIds.TransactionsLoaded,
         Level = LogLevel.Information,
         Message = "This broker coordinates the transactions of {Partitions}. Loaded {Count} transactional ids in {Duration}"

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
@@ -10,6 +11,8 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Transactions;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
@@ -37,6 +40,9 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
 
     public GroupMonitor Monitor { get; }
 
+    /// <summary>Reaches the transaction coordinators, which are created after this part.</summary>
+    public ExtensionPoint<PendingOffsetCalls> Transactions { get; } = new();
+
     public NodeConfig Config => _node.Live.Current;
 
     public MemoryBudget Memory => _node.Runtime.Budgets.Groups;
@@ -59,6 +65,9 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     public void OnLogRecovered() => _leadership.Refresh();
 
     public Task AbortWaitsAsync() => Coordinator.StopAsync();
+
+    public void CheckOrphans(int partition, TransactionIdentity transaction) =>
+        Transactions.Required.CheckOrphansAsync(partition, transaction).OnFailure(failure => OnFailure(partition, failure));
 
     public void OnRebalanced(GroupRebalance rebalance)
     {

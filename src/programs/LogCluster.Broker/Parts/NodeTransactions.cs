@@ -1,5 +1,5 @@
 using LogCluster.Broker.Metrics;
-using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Durability;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
@@ -9,6 +9,7 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Transactions;
+using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
@@ -23,11 +24,12 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
 
     private readonly BrokerMetrics? _metrics;
     private readonly ILogger _logger;
+    private readonly DurableTopics _durable;
     private readonly LeaderRouter _markerRouter;
     private readonly LeaderRouter _verificationRouter;
     private readonly CoordinatorLeadership _leadership;
 
-    public NodeTransactions(PartEnvironment node, GroupCoordinator groups, NodeProbe probe, BrokerMetrics? metrics)
+    public NodeTransactions(PartEnvironment node, NodeGroups groups, NodeProbe probe, BrokerMetrics? metrics)
         : base(SystemTopic.Transactions, node.Self, node.Replication, node.Runtime)
     {
         var runtime = node.Runtime;
@@ -35,11 +37,15 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
         _markerRouter = new LeaderRouter(node.Self, "markers", RequestTimeout, node.Replication, runtime);
         _verificationRouter = new LeaderRouter(node.Self, "transactions", RequestTimeout, node.Replication, runtime);
         ProducerIds = new ProducerIdPool(node.Self, node.Replication, runtime);
-        Markers = new MarkerWriter(node.Partitions, groups);
+        Markers = new MarkerWriter(node.Partitions, groups.Coordinator);
         var sender = probe.Markers(new MarkerSender(Markers, _markerRouter, runtime.Failures));
         var settings = probe.Transactions(TransactionSettings.From(node.Config));
         Coordinator = new TransactionCoordinator(settings, this, sender, runtime.Time);
         Verifier = new PartitionVerifier(Coordinator, _verificationRouter, runtime.Time);
+        _durable = node.Partitions.Durable;
+        PendingOffsets = new PendingOffsetCalls(groups.Coordinator, Coordinator, _markerRouter, _logger);
+        Coordinator.Offsets.Register(PendingOffsets);
+        groups.Transactions.Register(PendingOffsets);
         _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.CoordinatorLog, runtime.Time);
     }
 
@@ -49,7 +55,11 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
 
     public PartitionVerifier Verifier { get; }
 
+    public PendingOffsetCalls PendingOffsets { get; }
+
     public ProducerIdPool ProducerIds { get; }
+
+    public bool TracksOffsetDurability => !_durable.IsEmpty && Image.IsFinalizedAt(ReleaseLevel.V012);
 
     public short TransactionVersion => Image.Features.GetValueOrDefault(FeatureLevels.TransactionVersionName);
 
@@ -66,6 +76,10 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     }
 
     public ValueTask<long?> NextProducerIdAsync() => ProducerIds.TryNextAsync();
+
+    public bool IsDurable(string topic) => _durable.MayReach(topic);
+
+    public void OnOffsetsUnconfirmed(string transactionalId) => _logger.LogTransactionOffsetsUnconfirmed(Excerpt.Of(transactionalId));
 
     public void OnEnded(string transactionalId, TransactionResult result, TimeSpan duration, int partitionCount)
     {

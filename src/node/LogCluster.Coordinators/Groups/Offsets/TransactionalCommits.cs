@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Protocol;
 
@@ -15,12 +16,14 @@ internal static class TransactionalCommits
     /// <summary>Validates a transactional offset commit, and writes its pending offsets.</summary>
     /// <param name="refusal">The error from the caller's limit and transaction checks; None if they passed.</param>
     /// <param name="topicIdOf">Resolves a topic name to its id, because the request contains only names.</param>
+    /// <param name="unflushed">The transaction, if its offsets skip the flush; otherwise null. The first record names it.</param>
     public static TxnOffsetCommitResponse Decide(
         GroupEntry? entry,
         TxnOffsetCommitRequest request,
         short version,
         ErrorCode refusal,
         Func<string, Uuid> topicIdOf,
+        TransactionIdentity? unflushed,
         GroupDecisionBuilder decision
     )
     {
@@ -47,7 +50,7 @@ internal static class TransactionalCommits
         )
             refusal = ErrorCode.IllegalGeneration;
         return refusal == ErrorCode.None
-            ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision))
+            ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, unflushed, decision))
             : Rejected(request, refusal);
     }
 
@@ -58,6 +61,7 @@ internal static class TransactionalCommits
         string topic,
         TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition partition,
         Func<string, Uuid> topicIdOf,
+        TransactionIdentity? unflushed,
         GroupDecisionBuilder decision
     )
     {
@@ -72,7 +76,9 @@ internal static class TransactionalCommits
             null,
             topicIdOf(topic)
         );
-        decision.Write(GroupRecords.Offset(request.GroupId, topic, partition.PartitionIndex, offset));
+        decision.Write(
+            GroupRecords.Offset(request.GroupId, topic, partition.PartitionIndex, offset, decision.RecordCount == 0 ? unflushed : null)
+        );
         return ErrorCode.None;
     }
 
