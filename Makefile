@@ -126,6 +126,13 @@ image-test: image packages ## Test the images with podman, Compose, Testcontaine
 release: ## Build the release artifacts for the current tag in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
 	@src/packaging/release $(RELEASE_VERSION) $(PROGRAMS)
 
+.PHONY: sbom
+sbom: $(if $(BUILT),,test-programs) ## Write and check the bill of materials of the binaries, without an image, in artifacts/logcluster.cdx.json
+	@src/packaging/install syft
+	@PATH=$$PATH:$(CURDIR)/artifacts/syft/bin; \
+	  if command -v syft >/dev/null; then src/packaging/sbom $(RELEASE_VERSION) x64 >artifacts/logcluster.cdx.json; \
+	  else echo "The SBOM is not checked: install syft or micromamba."; fi
+
 release-test: ## Run or resume all release checks, with or without a tag; STEPS="release image-test" selects checks, STEPS=status lists results
 	@src/packaging/release-test $(STEPS)
 
