@@ -12,6 +12,15 @@ public sealed partial class VersionTests
     public void The_chart_runs_the_image_of_this_version() =>
         Assert.Contains($"appVersion: \"{Version}\"", Read("helm/logcluster/Chart.yaml"), StringComparison.Ordinal);
 
+    [Fact]
+    public void The_readme_the_changelog_and_untagged_builds_have_this_version()
+    {
+        Assert.Contains($"This is version {Version}", Read("README.md"), StringComparison.Ordinal);
+        Assert.Contains($"## {Version}", Read("CHANGELOG.md"), StringComparison.Ordinal);
+        var untagged = XDocument.Parse(Read("src/Versioned.props")).Descendants("MinVerMinimumMajorMinor").Single().Value;
+        Assert.StartsWith($"{untagged}.", Version, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("docs/getting-started/containers.md")]
     [InlineData("docs/examples/compose/one-node.yaml")]
