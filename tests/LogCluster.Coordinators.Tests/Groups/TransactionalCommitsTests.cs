@@ -209,13 +209,18 @@ public sealed class TransactionalCommitsTests
     }
 
     [Theory]
-    [InlineData(0)]
-    [InlineData(100)]
-    public void The_response_to_an_old_offset_waits_until_the_owner_has_had_time_to_fetch_the_new_one(long reset)
+    [InlineData(0, false)]
+    [InlineData(0, true)]
+    [InlineData(100, false)]
+    public void The_response_to_an_old_offset_waits_until_the_owner_has_had_time_to_fetch_the_new_one(long reset, bool failsOver)
     {
-        var owner = Resume(HoldAndReset(reset));
+        var held = HoldAndReset(reset);
+        if (failsOver)
+            _groups.FailOver();
+        var owner = Resume(held);
 
         var beforeFetch = _groups.BeginCommit(80, owner);
+        Assert.Equal(ErrorCode.None, _groups.Commit(80, owner));
         Assert.Equal(reset, _groups.Committed());
         var afterFetch = _groups.BeginCommit(80, owner);
 

@@ -33,10 +33,10 @@ internal abstract class Group(string id)
     public RebalanceStart? RebalanceStart { get; set; }
 
     /// <summary>
-    /// The partitions whose offsets an operator recently reset during a pause, each with whether a consumer has fetched the new offset;
-    /// null before the first reset. Not persisted.
+    /// The partitions whose offsets an operator recently reset during a pause, each with its progress; null before the first reset. Not
+    /// persisted.
     /// </summary>
-    public Dictionary<TopicPartition, bool>? RecentResets { get; set; }
+    public Dictionary<TopicPartition, ResetProgress>? RecentResets { get; set; }
 
     /// <summary>
     /// Returns whether the group subscribes to a topic, or true if that is unknown. Offsets of subscribed topics cannot expire or be

@@ -69,7 +69,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     {
         _led = new GroupShard(_table, _host!, timers, settings, context);
         foreach (var entry in _table.All)
+        {
             entry.Group?.Resume(DecisionFor(entry));
+            HoldFence.Restore(entry, context.Image);
+        }
+
         ScheduleExpiry(NewDecision(0));
         _orphans = new(_led, transaction => context.CheckOrphans(shard, transaction));
         if (_table.Unflushed.All.Count > 0)

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -22,10 +23,20 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
     private HashSet<TopicPartition>? _owned;
 
     /// <summary>
-    /// Whether an owner committed an old offset before it fetched the new one, or for the first time since. kafkajs caches an acknowledged
-    /// commit, so an immediate response could make it consume from the old offset.
+    /// Whether this is an owner's first commit of an old offset, either before or after it fetched the new one. kafkajs caches an
+    /// acknowledged commit, so an immediate response could make it consume from the old offset.
     /// </summary>
     public bool MustDelayResponse { get; private set; }
+
+    /// <summary>Restores the resets of a group that is still paused under a new coordinator. No member has fetched them.</summary>
+    public static void Restore(GroupEntry entry, MetadataImage image)
+    {
+        if (entry.Group is not { IsEmpty: false } group || !group.IsHeldIn(image))
+            return;
+        group.RecentResets = entry
+            .Offsets.All.Where(one => one.Offset.ReplacedUnderHold is not null)
+            .ToDictionary(one => new TopicPartition(one.Topic, one.Partition), _ => ResetProgress.Unfetched);
+    }
 
     /// <summary>
     /// Records an accepted commit, and returns the <see cref="CommittedOffset.ReplacedUnderHold"/> value to store with it.
@@ -35,7 +46,7 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
         var old = Find(id);
         if (!_holdsMembers || old is null)
             return old?.Offset == offset ? old.ReplacedUnderHold : null;
-        (entry!.Group!.RecentResets ??= [])[id] = false;
+        (entry!.Group!.RecentResets ??= [])[id] = ResetProgress.Unfetched;
         return old.ReplacedUnderHold ?? old.Offset;
     }
 
@@ -51,12 +62,14 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
         var isForward = set.Offset >= replaced;
         if (isForward ? offset > set.Offset : offset != replaced)
             return false;
-        if (entry!.Group!.RecentResets is not { } resets || !resets.TryGetValue(id, out var isFetched))
+        if (entry!.Group!.RecentResets is not { } resets || !resets.TryGetValue(id, out var progress))
             return isForward;
-        MustDelayResponse = true;
-        if (isFetched)
+        MustDelayResponse |= progress != ResetProgress.Delayed;
+        if (progress == ResetProgress.Fetched)
             resets.Remove(id);
-        return isForward || !isFetched;
+        else
+            resets[id] = ResetProgress.Delayed;
+        return isForward || progress != ResetProgress.Fetched;
     }
 
     private CommittedOffset? Find(TopicPartition id) => entry?.Offsets.Find(id.Topic, id.Partition);
@@ -72,4 +85,15 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
         ];
         return memberId.Length == 0 || _owned.Contains(id);
     }
+}
+
+/// <summary>How far the owner of a partition has taken notice of an offset reset.</summary>
+internal enum ResetProgress
+{
+    Unfetched,
+
+    /// <summary>Still unfetched, although one response was delayed. Further delays would only block the connection.</summary>
+    Delayed,
+
+    Fetched,
 }

@@ -60,7 +60,7 @@ internal static class OffsetFetches
             else if (Entry?.Offsets.Find(topic, partition) is { } committed && !committed.BelongsToOtherTopic(id))
             {
                 if (IsByPartition && Entry.Group?.RecentResets is { } resets && resets.ContainsKey(new(topic, partition)))
-                    resets[new(topic, partition)] = true;
+                    resets[new(topic, partition)] = ResetProgress.Fetched;
                 result.CommittedOffset = committed.Offset;
                 result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
                 result.Metadata = committed.Metadata;
