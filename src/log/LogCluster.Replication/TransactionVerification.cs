@@ -81,12 +81,16 @@ public sealed class TransactionVerification(PartitionLog log)
         var known = log.FindProducer(marker.ProducerId);
         if (marker.ProducerEpoch < (known?.Epoch ?? -1))
             return ErrorCode.InvalidProducerEpoch;
-        if (marker.End.CoordinatorEpoch < (known?.CoordinatorEpoch ?? -1))
+        if (IsDeposed(marker.ProducerId, marker.End.CoordinatorEpoch))
             return ErrorCode.TransactionCoordinatorFenced;
         if (known is null || !marker.HasOwnEpoch || marker.ProducerEpoch > known.Epoch)
             return ErrorCode.None;
         return known.TransactionFirstOffset is null ? ErrorCode.DuplicateSequenceNumber : ErrorCode.InvalidProducerEpoch;
     }
+
+    /// <summary>Returns whether a newer coordinator has written a marker for a producer.</summary>
+    public bool IsDeposed(long producerId, int coordinatorEpoch) =>
+        coordinatorEpoch < (log.FindProducer(producerId)?.CoordinatorEpoch ?? -1);
 
     /// <summary>Returns a marker that aborts a producer's open transaction, and changes no epoch; null if there is none.</summary>
     public TransactionMarker? AbortMarkerOf(long producerId) =>

@@ -243,20 +243,7 @@ public sealed class UnflushedOffsetsTests : IDisposable
         _isOld = isOld;
         CommitPlain(count: 2);
         Assert.True(SendOffset(100));
-        IncrementalAlterConfigsRequest alter = new()
-        {
-            Resources =
-            [
-                new()
-                {
-                    ResourceType = 2,
-                    ResourceName = "plain",
-                    Configs = [new() { Name = "flush.policy", Value = "group" }],
-                },
-            ],
-        };
-        _broker.Run(connection => connection.CallAsync(alter, version: 1));
-        Settle();
+        Configure("plain", "flush.policy", "group");
         Assert.True(EndTransaction());
 
         LosePower(Both);
@@ -304,6 +291,49 @@ public sealed class UnflushedOffsetsTests : IDisposable
 
         Assert.True(EndTransaction());
         Assert.Equal(100, StableOffset());
+    }
+
+    [Theory]
+    [InlineData(false, "exchange")]
+    [InlineData(true, "exchange")]
+    [InlineData(false, "flush.policy")]
+    [InlineData(true, "flush.policy")]
+    [InlineData(false, "exchange.bindings")]
+    public void A_successor_does_not_commit_abandoned_records_to_a_durable_topic(bool isOld, string cause)
+    {
+        _isOld = isOld;
+        var (topic, target) = cause == "flush.policy" ? ("plain", "plain") : ("x", "durable");
+        var binding = cause == "exchange" ? "durable" : "plain";
+        _broker.Run(connection => connection.CreateTopicAsync("x", 1, ("exchange.type", "fanout"), ("exchange.bindings", binding)));
+        Assert.True(SendOffset(1) && EndTransaction() && Write(topic) && SendOffset(100));
+        if (cause != "exchange")
+            Configure(topic, cause, cause == "flush.policy" ? "group" : "durable");
+
+        LosePower(Transactions);
+        Restart();
+        Assert.True(Write(topic) && SendOffset(100) && EndTransaction());
+        _broker.World.RunFor(TimeSpan.FromSeconds(10));
+
+        _broker.Run(async connection => Assert.Single(await connection.ReadCommittedAsync(target)));
+    }
+
+    [Fact]
+    public void A_rejected_offset_does_not_count_as_lost()
+    {
+        CommitPlain(count: 2);
+        var request = Commit(_producer, "g", "plain", 100);
+        request.Topics[0].Partitions[0].CommittedMetadata = new string('m', 5_000);
+        Assert.False(Succeeds(async connection => (await connection.CallAsync(request, version: 5)).Topics[0].Partitions[0].ErrorCode));
+
+        Assert.True(Write("durable") && EndTransaction());
+    }
+
+    private void Configure(string topic, string key, string value)
+    {
+        var resource = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = 2, ResourceName = topic };
+        resource.Configs.Add(new() { Name = key, Value = value });
+        _broker.Run(connection => connection.CallAsync(new IncrementalAlterConfigsRequest { Resources = [resource] }, version: 1));
+        Settle();
     }
 
     /// <summary>Runs the steps of a transaction until one fails. Returns true if its commit was acknowledged.</summary>

@@ -107,7 +107,7 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
         {
             var claim = new OffsetsClaim(asked.OffsetsLeaderEpoch, asked.OffsetTopics);
             var grant = await transactions.ClaimOffsetsAsync(producer, partition, adds: !asked.VerifyOnly, claim, waits: false);
-            (result.StartTimeMs, result.MaySkipFlush) = (grant.StartedMs, grant.MaySkipFlush);
+            (_, result.StartTimeMs, result.MaySkipFlush, result.CoordinatorEpoch) = grant;
             return new Dictionary<TopicPartition, ErrorCode> { [partition] = grant.Error };
         }
     }

@@ -23,19 +23,32 @@ public sealed class DurableTopics
     /// <summary>Whether the cluster has no durable topic.</summary>
     public bool IsEmpty => _isEmpty;
 
+    /// <summary>Whether the last <see cref="Apply"/> made an existing topic durable, or changed the targets of an exchange.</summary>
+    public bool HasChangedExisting { get; private set; }
+
     /// <summary>Evaluates the topics that were created, reconfigured or deleted.</summary>
     public void Apply(MetadataImage image, NodeConfig node, IEnumerable<Uuid> changed)
     {
+        HasChangedExisting = false;
         foreach (var id in changed)
         {
+            var (topic, wasDurable) = (image.FindTopic(id), _ids.ContainsKey(id));
             if (
-                image.FindTopic(id) is { } topic
+                topic is not null
                 && SystemTopic.Find(topic.Name, image) is null
                 && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))).IsDurable
             )
                 _ids[id] = true;
             else
                 _ids.TryRemove(id, out _);
+            HasChangedExisting |=
+                topic is not null
+                && !wasDurable
+                && _image.TopicNamesById.ContainsKey(id)
+                && (
+                    _ids.ContainsKey(id)
+                    || !TargetsOf(_image, topic.Name).SequenceEqual(TargetsOf(image, topic.Name), StringComparer.Ordinal)
+                );
         }
 
         _isEmpty = _ids.IsEmpty;
@@ -64,9 +77,11 @@ public sealed class DurableTopics
     public bool MayReach(string topic) =>
         MayContain(topic) || Array.Exists(TargetsOf(topic), target => MayContain(target) || TargetsOf(target).Length > 0);
 
-    private string[] TargetsOf(string exchange) =>
+    private string[] TargetsOf(string exchange) => TargetsOf(_image, exchange);
+
+    private static string[] TargetsOf(MetadataImage image, string exchange) =>
         [
-            .. _image
+            .. image
                 .ConfigsOf(ConfigResource.Topic(exchange))
                 .SelectMany(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value))
                 .Distinct(StringComparer.Ordinal),

@@ -75,7 +75,9 @@ internal sealed record TransactionFlushFilter(DurableTopics Durable) : StateFlus
 {
     protected override bool Selects(byte[] key, ReadOnlySpan<byte> value)
     {
-        if (value.IsEmpty || Durable.IsEmpty)
+        if (value.IsEmpty)
+            return key.AsSpan().SequenceEqual(TransactionRecords.Barrier.Key!.Value.Span);
+        if (Durable.IsEmpty)
             return false;
         var transaction = VersionPrefix.DecodeRecord<TransactionLogValue>(value.ToArray(), out _);
         var durability = (OffsetDurability)transaction.OffsetDurability;
@@ -87,7 +89,7 @@ internal sealed record TransactionFlushFilter(DurableTopics Durable) : StateFlus
         var flushesOffsets = durability != OffsetDurability.Unflushed;
         // A record without partitions assigns an epoch, which must fence the previous producer after a power failure too.
         return transaction.TransactionPartitions is not [_, ..] topics
-            || topics.Exists(topic => topic.Topic == SystemTopic.Offsets.Name ? flushesOffsets : Durable.MayContain(topic.Topic));
+            || topics.Exists(topic => topic.Topic == SystemTopic.Offsets.Name ? flushesOffsets : Durable.MayReach(topic.Topic));
     }
 }
 

@@ -221,7 +221,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
                     request,
                     version,
                     HasRoomForOffsets(machine, request.GroupId, partitions) && HasMemory(machine, request.GroupId, bytes, requester: null)
-                        ? log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None
+                        ? Verify(log.Transactions)
                         : ErrorCode.PolicyViolation,
                     topicIdOf,
                     grant
@@ -231,6 +231,12 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             settings.CommitTimeout,
             hasOwnBatch: true
         );
+
+        // A deposed coordinator may name a transaction that its successor has ended. The next marker would then ignore these offsets.
+        ErrorCode Verify(TransactionVerification? transactions) =>
+            grant is { MaySkipFlush: true, CoordinatorEpoch: var epoch } && transactions?.IsDeposed(request.ProducerId, epoch) == true
+                ? ErrorCode.CoordinatorLoadInProgress
+                : transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None;
     }
 
     /// <summary>

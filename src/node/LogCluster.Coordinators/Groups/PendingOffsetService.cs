@@ -10,7 +10,7 @@ namespace LogCluster.Coordinators.Groups;
 public sealed class PendingOffsetService
 {
     /// <summary>A record without effect. Replicas flush it, and so all earlier records, because they do not know its topic.</summary>
-    private static readonly StateRecord FlushTrigger = GroupRecords.OffsetTombstone(groupId: "", topic: "", partition: 0);
+    private static readonly StateRecord Barrier = GroupRecords.OffsetTombstone(groupId: "", topic: "", partition: 0);
 
     private readonly CoordinatorShards<GroupStateMachine> _shards;
     private readonly TimeSpan _timeout;
@@ -27,14 +27,11 @@ public sealed class PendingOffsetService
     public bool MayHaveUnflushed(string groupId) => _shards.Find(groupId)?.Host.Machine.MayHaveUnflushedOffsets == true;
 
     /// <summary>Serves <see cref="IOffsetsFlusher.FlushAsync"/>. A later leader may have lost offsets in a power failure.</summary>
-    public Task<ErrorCode> FlushAsync(int partition, int leaderEpoch, long producerId, short producerEpoch) =>
+    public Task<ErrorCode> FlushAsync(int partition, int leaderEpoch) =>
         _shards.RunAsync<ErrorCode>(
             partition,
             (_, log) =>
-                log.LeaderEpoch.Value == leaderEpoch
-                && log.Transactions?.Verify(producerId, producerEpoch, verified: null) == ErrorCode.None
-                    ? new Decision<ErrorCode>([FlushTrigger], ErrorCode.None)
-                    : ErrorCode.FencedLeaderEpoch,
+                log.LeaderEpoch.Value == leaderEpoch ? new Decision<ErrorCode>([Barrier], ErrorCode.None) : ErrorCode.FencedLeaderEpoch,
             error => error,
             _timeout
         );

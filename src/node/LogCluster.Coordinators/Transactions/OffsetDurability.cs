@@ -73,7 +73,8 @@ public readonly record struct OffsetsClaim(int LeaderEpoch, List<string> Topics)
 /// <summary>The transaction coordinator's response to an <see cref="OffsetsClaim"/>.</summary>
 /// <param name="StartedMs">The start time of the transaction; -1 if it is unknown.</param>
 /// <param name="MaySkipFlush">Whether the offsets may be acknowledged without a flush.</param>
-public readonly record struct OffsetsGrant(ErrorCode Error, long StartedMs = -1, bool MaySkipFlush = false);
+/// <param name="CoordinatorEpoch">The epoch of the transaction coordinator, which may have been deposed.</param>
+public readonly record struct OffsetsGrant(ErrorCode Error, long StartedMs = -1, bool MaySkipFlush = false, int CoordinatorEpoch = -1);
 
 /// <summary>Identifies one transaction. Epochs do not suffice, because older clients use one epoch for many transactions.</summary>
 public sealed record TransactionIdentity(string TransactionalId, long ProducerId, long StartedMs);
@@ -82,8 +83,8 @@ public sealed record TransactionIdentity(string TransactionalId, long ProducerId
 public interface IOffsetsFlusher
 {
     /// <summary>
-    /// Flushes a producer's pending offsets on all in-sync replicas of a <c>__consumer_offsets</c> partition. Returns FENCED_LEADER_EPOCH
-    /// if some may be lost; other errors are retriable.
+    /// Flushes a <c>__consumer_offsets</c> partition on all in-sync replicas. Returns FENCED_LEADER_EPOCH if the leader epoch has changed,
+    /// so that offsets may be lost; other errors are retriable.
     /// </summary>
-    Task<ErrorCode> FlushAsync(TransactionalProducer producer, int partition, int leaderEpoch);
+    Task<ErrorCode> FlushAsync(int partition, int leaderEpoch);
 }

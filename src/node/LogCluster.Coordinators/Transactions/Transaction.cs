@@ -129,6 +129,9 @@ internal static class TransactionRecords
     /// <summary>The first version with tagged fields. Kafka writes it once <c>transaction.version</c> is above 0.</summary>
     private const short TaggedVersion = 1;
 
+    /// <summary>A record without effect: the tombstone of the invalid empty id. Replicas flush it, and so all earlier records.</summary>
+    public static StateRecord Barrier { get; } = Tombstone("");
+
     public static StateRecord Of(Transaction transaction, bool hasTags)
     {
         var value = new TransactionLogValue

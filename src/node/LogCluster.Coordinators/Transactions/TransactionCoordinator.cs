@@ -181,6 +181,14 @@ public sealed class TransactionCoordinator : ICoordinator
     public Task<ErrorCode> CheckAsync(TransactionIdentity transaction) =>
         _shards.RunAsync(transaction.TransactionalId, machine => machine.Check(transaction), error => error, _settings.CommitTimeout);
 
+    /// <summary>Flushes the open transactions of topics that have just become durable. A shard that is not ready is skipped.</summary>
+    public Task FlushOpenAsync() =>
+        _shards
+            .Partitions.Select(shard =>
+                _shards.RunAsync(shard, (machine, _) => machine.FlushOpen(), error => error, _settings.CommitTimeout)
+            )
+            .InOrderAsync();
+
     /// <summary>Validates a producer, and returns the partitions in its open transaction.</summary>
     public Task<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> VerifyPartitionsAsync(TransactionalProducer producer)
     {
@@ -239,7 +247,7 @@ public sealed class TransactionCoordinator : ICoordinator
         var transaction = new TransactionIdentity(id, producer.ProducerId, unflushed.StartedMs);
         foreach (var (partition, leaderEpoch) in unflushed.Partitions)
         {
-            var flushed = await Offsets.Required.FlushAsync(producer, partition, leaderEpoch);
+            var flushed = await Offsets.Required.FlushAsync(partition, leaderEpoch);
             if (flushed is not (ErrorCode.None or ErrorCode.FencedLeaderEpoch))
                 return ErrorCode.CoordinatorNotAvailable;
             var isLost = flushed != ErrorCode.None;

@@ -171,7 +171,12 @@ internal sealed class TransactionStateMachine(
         var next = isIncluded ? current : current.Including([partition], Transaction.OwnEpochVersion, WallClockMs);
         if ((context.TracksOffsetDurability || next.Durability != OffsetDurability.Unknown) && claim.Topics.Exists(context.IsDurable))
             next = next with { Durability = next.Durability.WithDurableOffsets() };
-        var grant = new OffsetsGrant(ErrorCode.None, next.StartedMs, MaySkipFlush: next.Durability == OffsetDurability.Unflushed);
+        var grant = new OffsetsGrant(
+            ErrorCode.None,
+            next.StartedMs,
+            MaySkipFlush: next.Durability == OffsetDurability.Unflushed,
+            epoch.Value
+        );
         if (grant.MaySkipFlush)
             entry.AddUnflushed(partition.Partition, claim);
         return isIncluded && next.Durability == current.Durability ? Reply(entry, grant) : Write(next, _ => grant);
@@ -194,13 +199,21 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// Returns TRANSACTIONAL_ID_NOT_FOUND if a transaction is neither open nor ending. That reply waits for a tombstone of the invalid
-    /// empty id, which a deposed coordinator cannot commit: it does not know the transactions of its successor.
+    /// Returns TRANSACTIONAL_ID_NOT_FOUND if a transaction is neither open nor ending. That reply waits for a record, which a deposed
+    /// coordinator cannot commit: it does not know the transactions of its successor.
     /// </summary>
     public Decision<ErrorCode> Check(TransactionIdentity transaction) =>
         Table.Find(transaction.TransactionalId) is { } entry && IsOpen(entry, transaction)
             ? Reply(entry, ErrorCode.None)
-            : new([TransactionRecords.Tombstone("")], ErrorCode.TransactionalIdNotFound);
+            : new([TransactionRecords.Barrier], ErrorCode.TransactionalIdNotFound);
+
+    /// <summary>Flushes the log if an open transaction writes to a durable topic, which may only now have become durable.</summary>
+    public Decision<ErrorCode> FlushOpen() =>
+        Table.All.Any(entry => entry.Transaction.State == TransactionState.Ongoing && WritesDurably(entry.Transaction))
+            ? new Decision<ErrorCode>([TransactionRecords.Barrier], ErrorCode.None)
+            : ErrorCode.None;
+
+    private bool WritesDurably(Transaction transaction) => transaction.Partitions.Any(partition => context.IsDurable(partition.Topic));
 
     private static bool IsOpen(TransactionEntry entry, TransactionIdentity identity) =>
         entry.Transaction is { State: TransactionState.Ongoing } or { IsEnding: true }
@@ -266,17 +279,16 @@ internal sealed class TransactionStateMachine(
         var ongoing = entry.Transaction;
         return ongoing.Durability switch
         {
-            OffsetDurability.Unknown when context.TracksOffsetDurability && HasOffsets() => WritesDurably()
+            OffsetDurability.Unknown when context.TracksOffsetDurability && HasOffsets() => WritesDurably(ongoing)
                 ? OffsetDurability.Durable
                 : OffsetDurability.Checkpoint,
-            OffsetDurability.Unflushed when WritesDurably() || entry.UnflushedTopics.Any(context.IsDurable) => OffsetDurability.Durable,
+            OffsetDurability.Unflushed when WritesDurably(ongoing) || entry.UnflushedTopics.Any(context.IsDurable) =>
+                OffsetDurability.Durable,
             OffsetDurability.Escalating => OffsetDurability.Durable,
             var unchanged => unchanged,
         };
 
         bool HasOffsets() => ongoing.Partitions.Any(partition => partition.Topic == SystemTopic.Offsets.Name);
-
-        bool WritesDurably() => ongoing.Partitions.Any(partition => context.IsDurable(partition.Topic));
     }
 
     private Decision<TReply> AbortUnconfirmed<TReply>(TransactionEntry entry, TReply reply)

@@ -92,7 +92,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
                 AddPartitionsVersion
             );
             return response.Body.ResultsByTransaction is [{ TopicResults: [{ ResultsByPartition: [var result] }] } transaction]
-                ? new(result.PartitionErrorCode, transaction.StartTimeMs, transaction.MaySkipFlush)
+                ? new(result.PartitionErrorCode, transaction.StartTimeMs, transaction.MaySkipFlush, transaction.CoordinatorEpoch)
                 : unreachable;
         }
     }

@@ -24,15 +24,9 @@ public sealed class PendingOffsetCalls(GroupCoordinator groups, TransactionCoord
         table.Add(RpcCalls.CheckTransaction, async (request, _) => ResultOf(await ServeAsync(request)));
     }
 
-    public Task<ErrorCode> FlushAsync(TransactionalProducer producer, int partition, int leaderEpoch)
+    public Task<ErrorCode> FlushAsync(int partition, int leaderEpoch)
     {
-        var request = new FlushPendingOffsetsRequest
-        {
-            Partition = partition,
-            LeaderEpoch = leaderEpoch,
-            ProducerId = producer.ProducerId,
-            ProducerEpoch = producer.ProducerEpoch,
-        };
+        var request = new FlushPendingOffsetsRequest { Partition = partition, LeaderEpoch = leaderEpoch };
         return router.CallAsync(
             new TopicPartition(SystemTopic.Offsets.Name, partition),
             () => ServeAsync(request),
@@ -63,7 +57,7 @@ public sealed class PendingOffsetCalls(GroupCoordinator groups, TransactionCoord
     }
 
     private Task<ErrorCode> ServeAsync(FlushPendingOffsetsRequest request) =>
-        groups.PendingOffsets.FlushAsync(request.Partition, request.LeaderEpoch, request.ProducerId, request.ProducerEpoch);
+        groups.PendingOffsets.FlushAsync(request.Partition, request.LeaderEpoch);
 
     private Task<ErrorCode> ServeAsync(CheckTransactionRequest request) =>
         transactions.CheckAsync(new(request.TransactionalId, request.ProducerId, request.StartTimeMs));

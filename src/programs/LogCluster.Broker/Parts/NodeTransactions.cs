@@ -8,6 +8,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Runtime;
 using LogCluster.Node.Transactions;
 using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
@@ -25,6 +26,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     private readonly BrokerMetrics? _metrics;
     private readonly ILogger _logger;
     private readonly DurableTopics _durable;
+    private readonly NodeFailures _failures;
     private readonly LeaderRouter _markerRouter;
     private readonly LeaderRouter _verificationRouter;
     private readonly CoordinatorLeadership _leadership;
@@ -42,7 +44,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
         var settings = probe.Transactions(TransactionSettings.From(node.Config));
         Coordinator = new TransactionCoordinator(settings, this, sender, runtime.Time);
         Verifier = new PartitionVerifier(Coordinator, _verificationRouter, runtime.Time);
-        _durable = node.Partitions.Durable;
+        (_durable, _failures) = (node.Partitions.Durable, runtime.Failures);
         PendingOffsets = new PendingOffsetCalls(groups.Coordinator, Coordinator, _markerRouter, _logger);
         Coordinator.Offsets.Register(PendingOffsets);
         groups.Transactions.Register(PendingOffsets);
@@ -63,7 +65,14 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
 
     public short TransactionVersion => Image.Features.GetValueOrDefault(FeatureLevels.TransactionVersionName);
 
-    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _leadership.Apply(image, touched);
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _leadership.Apply(image, touched);
+        if (_durable is { HasChangedExisting: true, IsEmpty: false })
+            Coordinator
+                .FlushOpenAsync()
+                .OnFailure(failure => _failures.Report(FailureDomain.Coordinator, "the flush of open transactions", failure));
+    }
 
     public void Start(ControllerClient controller) => ProducerIds.Controller = controller;
 
