@@ -205,7 +205,7 @@ frameworks: server tests/frameworks/node_modules/.package-lock.json ## Test five
 	@src/packaging/install frameworks
 	@$(DOTNET) run -c $(CONFIGURATION) --project tests/frameworks -- $(ARGS)
 
-bench: setup-test server logctl ## Run the benchmarks for 15 minutes, also against Apache Kafka if installed; see bench/RESULTS.md
+bench: setup-test $(if $(NATIVE_PROGRAMS),console,server logctl) ## Run the benchmarks for 15 minutes; ARGS=report rewrites bench/RESULTS.md, and bench/README.md lists other suites
 	@bench/run $(ARGS)
 
 $(CSHARPIER):

@@ -1,7 +1,6 @@
 using System.Globalization;
 using LogCluster.LoadGenerator;
 using LogCluster.LoadGenerator.Clusters;
-using LogCluster.LoadGenerator.Compaction;
 using LogCluster.LoadGenerator.Controllers;
 using LogCluster.LoadGenerator.Cores;
 using LogCluster.LoadGenerator.Flushes;
@@ -9,12 +8,15 @@ using LogCluster.LoadGenerator.Groups;
 using LogCluster.LoadGenerator.Memory;
 using LogCluster.LoadGenerator.Queues;
 using LogCluster.LoadGenerator.Rabbits;
+using LogCluster.LoadGenerator.Reports;
 using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Tiering;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
 
 // usage: LogCluster.LoadGenerator SERVER [--kafka DIR] ARGUMENTS, with the arguments that bench/run lists.
+if (Array.IndexOf(args, "report") is var report and > 0)
+    return await ReportSuite.RunAsync(ReportOptions.Parse(args[..report], args[(report + 1)..]));
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "rebalance") is var rebalance and > 0)
@@ -27,8 +29,6 @@ if (Array.IndexOf(args, "shapes") is var shapes and > 0)
     return await ShapeSuite.RunAsync(SuiteOptions.Parse(args[..shapes]), args[(shapes + 1)..]);
 if (Array.IndexOf(args, "cores") is var cores and > 0)
     return await CoreSuite.RunAsync(args[0], args[(cores + 1)..]);
-if (args is [_, .., "threads"])
-    return await LoopBursts.RunAsync();
 if (Array.IndexOf(args, "delays") is var delays and > 0)
     return await DelaySuite.RunAsync(args[0], args[(delays + 1)..]);
 if (Array.IndexOf(args, "exchanges") is var exchanges and > 0)
@@ -47,12 +47,8 @@ if (Array.IndexOf(args, "requests") is var requests and > 0)
     return await RequestCostSuite.RunAsync(SuiteOptions.Parse(args[..requests]), args[(requests + 1)..]);
 if (Array.IndexOf(args, "transactions") is var transactions and > 0)
     return await TransactionSuite.RunAsync(SuiteOptions.Parse(args[..transactions]), args[(transactions + 1)..]);
-if (Array.IndexOf(args, "compaction") is var compaction and > 0)
-    return await CompactionSuite.RunAsync(SuiteOptions.Parse(args[..compaction]), args[(compaction + 1)..]);
 if (Array.IndexOf(args, "testing") is var testing and > 0)
     return await TestClusterSuite.RunAsync(SuiteOptions.Parse(args[..testing]));
-if (Array.IndexOf(args, "crash") is var crash and > 0)
-    return await CrashSuite.RunAsync(SuiteOptions.Parse(args[..crash]), args[(crash + 1)..]);
 if (Array.IndexOf(args, "security") is var security and > 0)
     return await SecuritySuite.RunAsync(SuiteOptions.Parse(args[..security]));
 if (Array.IndexOf(args, "scale") is var scale and > 0)
@@ -75,6 +71,4 @@ if (Array.IndexOf(args, "flushes") is var flushes and > 0)
     return await FlushSuite.RunAsync(SuiteOptions.Parse(args[..flushes]), args[(flushes + 1)..]);
 if (Array.IndexOf(args, "workloads") is var workloads and > 0)
     return await WorkloadSuite.RunAsync(SuiteOptions.Parse(args[..workloads]), args[(workloads + 1)..]);
-if (args is [.., "plot"])
-    return RatioPlot.Save();
 return await Suite.RunAsync(SuiteOptions.Parse(args));

@@ -58,6 +58,14 @@ internal static class Suite
         return 0;
     }
 
+    /// <summary>Starts a stopped broker. Returns the time to its first acknowledged record, and its memory after a pause.</summary>
+    public static async Task<(double StartupMs, double ResidentMegabytes)> StartIdleAsync(Broker broker)
+    {
+        var startup = await FirstProduce.TimeAsync(broker.Launch, broker.Port);
+        await Task.Delay(IdleTime);
+        return (startup.TotalMilliseconds, broker.Figures.ResidentMegabytes);
+    }
+
     private static IEnumerable<Func<Broker>> Brokers(SuiteOptions options)
     {
         yield return () => new LogClusterBroker(options.Server, FirstPort);
@@ -111,20 +119,21 @@ internal static class Suite
         var payload = Payload.Of(recordBytes);
         var count = (long)(gigabytes * BytesPerGigabyte / recordBytes);
         var topic = $"bench-{recordBytes}-{codec}";
-        var produced = Timed(broker, gigabytes, () => StockClient.Produce(broker.Bootstrap, topic, payload, count, codec));
-        var consumed = Timed(broker, gigabytes, () => StockClient.Consume(broker.Bootstrap, topic, count));
+        var produced = Timed(broker.ProcessId, gigabytes, () => StockClient.Produce(broker.Bootstrap, topic, payload, count, codec));
+        var consumed = Timed(broker.ProcessId, gigabytes, () => StockClient.Consume(broker.Bootstrap, topic, count));
         var row = new Row(broker.Name, recordBytes, codec, produced, consumed);
         Console.Error.WriteLine(row);
         return row;
     }
 
-    private static Cost Timed(Broker broker, double gigabytes, Action work)
+    /// <summary>Measures work that transfers so many gigabytes through a broker process.</summary>
+    public static Cost Timed(int processId, double gigabytes, Action work)
     {
-        var before = broker.Figures;
+        var before = ProcessFigures.Of(processId);
         var clock = Stopwatch.StartNew();
         work();
         var seconds = clock.Elapsed.TotalSeconds;
-        var after = broker.Figures;
+        var after = ProcessFigures.Of(processId);
         return new Cost(
             gigabytes * 1_000 / seconds,
             (after.CpuSeconds - before.CpuSeconds) / gigabytes,
@@ -166,7 +175,7 @@ internal static class Suite
     private sealed record Row(string Broker, int RecordBytes, string Codec, Cost In, Cost Out);
 
     /// <summary>The throughput, and the CPU seconds of the broker for a gigabyte of records.</summary>
-    private sealed record Cost(double MegabytesPerSecond, double CpuPerGigabyte, double UserPerGigabyte)
+    public sealed record Cost(double MegabytesPerSecond, double CpuPerGigabyte, double UserPerGigabyte)
     {
         public string Over(Cost other) =>
             $"{MegabytesPerSecond / other.MegabytesPerSecond:F2} | **{CpuPerGigabyte / other.CpuPerGigabyte:F2}** | "
@@ -201,8 +210,10 @@ internal sealed record SuiteOptions(
     public static SuiteOptions Parse(string[] args)
     {
         var options = new SuiteOptions(args[0], null, null, 1, 10, AllCodecs, [100, 1000], 0, 0);
-        for (var i = 1; i + 1 < args.Length; i += 2)
+        for (var i = 1; i < args.Length; i += 2)
         {
+            if (i + 1 == args.Length)
+                throw new ArgumentException($"{args[i]} is neither a suite nor an option with a value. bench/run lists the arguments.");
             options = args[i] switch
             {
                 "--kafka" => options with { KafkaDirectory = args[i + 1] },

@@ -45,14 +45,8 @@ internal sealed class ComparedClusters : IAsyncDisposable
         Func<MeasuredCluster, int, Task<TFigures>> measure
     )
     {
-        var rounds = All.ToDictionary(cluster => cluster.Name, _ => new List<TFigures>(), StringComparer.Ordinal);
-        for (var round = 0; round < count; round++)
-        {
-            foreach (var cluster in All.Skip(round % All.Count).Concat(All.Take(round % All.Count)))
-                rounds[cluster.Name].Add(await measure(cluster, round + 1));
-        }
-
-        return rounds;
+        var rounds = await Rounds.AlternateAsync(All, count, measure);
+        return All.Zip(rounds).ToDictionary(pair => pair.First.Name, pair => pair.Second, StringComparer.Ordinal);
     }
 
     public async ValueTask DisposeAsync()

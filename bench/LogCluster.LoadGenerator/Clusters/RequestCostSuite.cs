@@ -15,7 +15,7 @@ internal static class RequestCostSuite
     /// <summary>The time for each workload in which the JVM of a Kafka node compiles its code.</summary>
     private static readonly TimeSpan KafkaWarmUpTime = TimeSpan.FromSeconds(10);
 
-    private static readonly Load[] Loads =
+    public static readonly Load[] Loads =
     [
         new("1 client", Partitions: 1, Connections: 1, InFlight: 1),
         new("50 clients", Partitions: 16, Connections: 50, InFlight: 1),
@@ -39,14 +39,12 @@ internal static class RequestCostSuite
         var systemCalls = await PerfCounter.OpenAsync("raw_syscalls:sys_enter");
         await using var clusters = await ComparedClusters.StartAsync(options, Port, OtherPort, nodes: 1);
         Console.WriteLine(string.Join('\n', Table.Head));
-        foreach (var (index, load) in Loads.Index())
+        foreach (var load in Loads)
         {
-            var topic = $"load-{index}";
             foreach (var cluster in clusters.All)
             {
-                await cluster.CreateAsync([topic], load.Partitions);
-                await cluster.UntilLedAsync([topic], load.Partitions);
-                await ProduceAsync(cluster, cluster is KafkaCluster ? KafkaWarmUpTime : RunTime / 3);
+                await load.CreateTopicAsync(cluster);
+                await load.ProduceAsync(cluster, cluster is KafkaCluster ? KafkaWarmUpTime : RunTime / 3);
             }
 
             Console.WriteLine(string.Join('\n', Table.Rows(load.Name, await clusters.MeasureAsync(roundCount, MeasureAsync))));
@@ -54,20 +52,13 @@ internal static class RequestCostSuite
             // Counting slows the node down, so each figure has a separate run.
             async Task<Figures> MeasureAsync(MeasuredCluster cluster, int round)
             {
-                var cpuSeconds = cluster.CpuSeconds;
-                var requests = await ProduceAsync(cluster, RunTime);
+                var (requestsPerSecond, cpuMicroseconds) = await load.MeasureCpuAsync(cluster, RunTime);
                 return new(
-                    requests / RunTime.TotalSeconds,
-                    (cluster.CpuSeconds - cpuSeconds) * 1e6 / requests,
-                    await instructions.CountPerOperationAsync(cluster.ProcessIdOf(1), () => ProduceAsync(cluster, RunTime / 3)),
-                    await systemCalls.CountPerOperationAsync(cluster.ProcessIdOf(1), () => ProduceAsync(cluster, RunTime / 3))
+                    requestsPerSecond,
+                    cpuMicroseconds,
+                    await instructions.CountPerOperationAsync(cluster.ProcessIdOf(1), () => load.ProduceAsync(cluster, RunTime / 3)),
+                    await systemCalls.CountPerOperationAsync(cluster.ProcessIdOf(1), () => load.ProduceAsync(cluster, RunTime / 3))
                 );
-            }
-
-            async Task<int> ProduceAsync(MeasuredCluster cluster, TimeSpan time)
-            {
-                var batches = new BatchLoad(cluster.PortOf(1), topic, load.Partitions);
-                return (await batches.ProduceAsync(load.Records, load.Connections, load.InFlight, time)).Batches;
             }
         }
 
@@ -80,7 +71,27 @@ internal static class RequestCostSuite
 
     /// <param name="InFlight">The number of concurrent requests on each connection.</param>
     /// <param name="Records">The number of records in each request.</param>
-    private sealed record Load(string Name, int Partitions, int Connections, int InFlight, int Records = 1);
+    public sealed record Load(string Name, int Partitions, int Connections, int InFlight, int Records = 1)
+    {
+        private string Topic => string.Concat(Name.Where(char.IsAsciiLetterOrDigit));
+
+        public async Task CreateTopicAsync(MeasuredCluster cluster)
+        {
+            await cluster.CreateAsync([Topic], Partitions);
+            await cluster.UntilLedAsync([Topic], Partitions);
+        }
+
+        /// <summary>Returns the number of acknowledged requests.</summary>
+        public async Task<int> ProduceAsync(MeasuredCluster cluster, TimeSpan time) =>
+            (await new BatchLoad(cluster.PortOf(1), Topic, Partitions).ProduceAsync(Records, Connections, InFlight, time)).Batches;
+
+        public async Task<(double RequestsPerSecond, double CpuMicroseconds)> MeasureCpuAsync(MeasuredCluster cluster, TimeSpan time)
+        {
+            var cpuSeconds = cluster.CpuSeconds;
+            var requests = await ProduceAsync(cluster, time);
+            return (requests / time.TotalSeconds, (cluster.CpuSeconds - cpuSeconds) * 1e6 / requests);
+        }
+    }
 
     private sealed record Figures(double RequestsPerSecond, double CpuMicroseconds, double Instructions, double SystemCalls);
 }

@@ -12,6 +12,7 @@ namespace LogCluster.LoadGenerator.Queues;
 internal static class ExchangeSuite
 {
     private const int Port = 24_392;
+    private const int RocketPort = Port + 400;
     private const int RecordBytes = 100;
     private const int Rate = 10_000;
     private const int DelayMs = 2_000;
@@ -44,10 +45,10 @@ internal static class ExchangeSuite
         }
 
         await MeasurePendingAsync(server, args is [var count] ? int.Parse(count, CultureInfo.InvariantCulture) : 20_000_000);
-        if (RocketNode.Home is not { } home)
+        if (JavaBroker.RocketMqClassPath is not { } classPath)
             return 0;
-        using var rocket = new RocketNode(home, Port + 400);
-        rocket.Start("Timers.java", RecordBytes);
+        using var broker = await JavaBroker.StartRocketMqAsync(classPath, RocketPort);
+        using var rocket = new JavaClient("Timers.java", classPath, $"127.0.0.1:{RocketPort}", $"{RecordBytes}");
         foreach (var name in new[] { "RocketMQ, warm-up", "RocketMQ" })
             Say(name, $"{Rate:N0} a second", await rocket.AskAsync($"{Rate * SteadySeconds} {Rate} {DelayMs}"));
         Say("RocketMQ", $"{RocketBurst:N0} due at once", await rocket.AskAsync($"{RocketBurst} 0 {LeadMs}"));

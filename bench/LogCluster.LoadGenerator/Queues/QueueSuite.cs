@@ -11,6 +11,7 @@ namespace LogCluster.LoadGenerator.Queues;
 internal static class QueueSuite
 {
     private const int Port = 24_392;
+    private const int RocketPort = Port + 400;
     private const int ShareBacklog = 1_000_000;
     private const int PopBacklog = 200_000;
     private const int LargeBacklog = 10_000_000;
@@ -24,7 +25,7 @@ internal static class QueueSuite
     public static async Task<int> RunAsync(SuiteOptions options)
     {
         var rabbit = RabbitNode.Executable;
-        var rocket = RocketNode.Home;
+        var rocket = JavaBroker.RocketMqClassPath;
         foreach (var (name, path) in new[] { ("Kafka", options.KafkaDirectory), ("RabbitMQ", rabbit), ("RocketMQ", rocket) })
         {
             if (path is null)
@@ -41,20 +42,21 @@ internal static class QueueSuite
 
         if (rocket is not null)
         {
-            using var node = new RocketNode(rocket, Port + 400);
-            node.Start("PopWorkers.java", PopBacklog, Drain.RecordBytes, Drain.BatchRecords, Drain.LongestRunMs);
-            await MeasureAsync("RocketMQ", JvmWarmUps, workers => PopAsync(node, workers));
+            using var node = await JavaBroker.StartRocketMqAsync(rocket, RocketPort);
+            string[] arguments = [$"{PopBacklog}", $"{Drain.RecordBytes}", $"{Drain.BatchRecords}", $"{Drain.LongestRunMs}"];
+            using var client = new JavaClient("PopWorkers.java", rocket, [$"127.0.0.1:{RocketPort}", .. arguments]);
+            await MeasureAsync("RocketMQ", JvmWarmUps, workers => PopAsync(node, client, workers));
         }
 
         await MeasureMemoryAsync(options.Server);
         return 0;
     }
 
-    private static async Task<DrainFigures> PopAsync(RocketNode node, int workers)
+    private static async Task<DrainFigures> PopAsync(JavaBroker node, JavaClient client, int workers)
     {
-        await node.AskAsync($"{workers}");
+        await client.AskAsync($"{workers}");
         var (before, clock) = (node.CpuSeconds, Stopwatch.StartNew());
-        var records = int.Parse(await node.AskAsync("go"), CultureInfo.InvariantCulture);
+        var records = int.Parse(await client.AskAsync("go"), CultureInfo.InvariantCulture);
         return new(records, clock.Elapsed.TotalSeconds, node.CpuSeconds - before);
     }
 

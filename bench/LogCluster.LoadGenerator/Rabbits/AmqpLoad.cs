@@ -4,8 +4,8 @@ using LogCluster.Harness.Clients;
 namespace LogCluster.LoadGenerator.Rabbits;
 
 /// <summary>The workloads of the <see cref="AmqpSuite"/>. Messages are persistent, and consumers acknowledge each one.</summary>
-/// <param name="type">That of its durable queues.</param>
-internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
+/// <param name="Type">The type of its durable queues.</param>
+internal sealed record AmqpLoad(AmqpBrokers Brokers, string Type)
 {
     private const int Window = 1_000;
     private const int SmallBytes = 100;
@@ -14,7 +14,8 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     private const int LeadMax = 10 * Window;
 
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan Measured = TimeSpan.FromSeconds(2);
+
+    public TimeSpan Measured { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>Each queue has a publisher with confirms, and a consumer on the next node.</summary>
     public async Task<(double PerSecond, double CpuMicroseconds, double ResidentMegabytes)> StreamAsync(int queueCount, int bodyBytes)
@@ -32,11 +33,11 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     /// <summary>The same for one queue, over AMQP 1.0.</summary>
     public async Task<(double PerSecond, double CpuMicroseconds, double ResidentMegabytes)> StreamAmqp10Async(int bodyBytes)
     {
-        using var admin = await brokers.ConnectAsync(0);
+        using var admin = await Brokers.ConnectAsync(0);
         var (queue, message) = (AmqpShape.NewName(), Amqp10Socket.Message(bodyBytes));
-        await admin.DeclareAsync(queue, type);
-        using var sender = await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: false);
-        using var receiver = await Amqp10Socket.ConnectAsync(brokers.Ports[1 % brokers.Ports.Length], queue, receives: true);
+        await admin.DeclareAsync(queue, Type);
+        using var sender = await Amqp10Socket.ConnectAsync(Brokers.Ports[0], queue, receives: false);
+        using var receiver = await Amqp10Socket.ConnectAsync(Brokers.Ports[1 % Brokers.Ports.Length], queue, receives: true);
         using var stop = new CancellationTokenSource();
         var running = Task.WhenAll(Task.Run(SendAsync), Task.Run(ReceiveAsync));
         var figures = await SampleAsync(() => sender.AcceptedCount);
@@ -76,20 +77,20 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     /// <summary>Opens idle AMQP 1.0 connections with one link each, and returns their count and the node's resident MB.</summary>
     public async Task<(int Count, double Megabytes)> IdleAmqp10Async(int countMax)
     {
-        using var admin = await brokers.ConnectAsync(0);
+        using var admin = await Brokers.ConnectAsync(0);
         var (queue, clients) = (AmqpShape.NewName(), new List<Amqp10Socket>());
-        await admin.DeclareAsync(queue, type);
+        await admin.DeclareAsync(queue, Type);
         try
         {
             while (clients.Count < countMax)
-                clients.Add(await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: clients.Count % 2 == 0));
+                clients.Add(await Amqp10Socket.ConnectAsync(Brokers.Ports[0], queue, receives: clients.Count % 2 == 0));
         }
         catch (IOException e)
         {
             Console.WriteLine($"The node rejected connection {clients.Count + 1}; check ulimit -Hn. {e.Message}");
         }
 
-        var megabytes = ProcessFigures.Of(brokers.ProcessIds[0]).ResidentMegabytes;
+        var megabytes = ProcessFigures.Of(Brokers.ProcessIds[0]).ResidentMegabytes;
         clients.ForEach(client => client.Dispose());
         await admin.DeleteAsync(queue);
         return (clients.Count, megabytes);
@@ -99,10 +100,10 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     /// <param name="isDurable">False if the server has an exclusive queue, too.</param>
     public async Task<Latencies> CallAsync(bool isDurable)
     {
-        using var client = await brokers.ConnectAsync(0);
-        using var server = await brokers.ConnectAsync(1);
+        using var client = await Brokers.ConnectAsync(0);
+        using var server = await Brokers.ConnectAsync(1);
         var (requests, replies) = (AmqpShape.NewName(), AmqpShape.NewName());
-        await server.DeclareAsync(requests, isDurable ? type : null);
+        await server.DeclareAsync(requests, isDurable ? Type : null);
         await server.ConsumeAsync(requests, Window);
         await client.DeclareAsync(replies, type: null);
         await client.ConsumeAsync(replies, Window);
@@ -143,7 +144,7 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
             pairs.Add(await OpenAsync(node, 1, 2));
         await Task.WhenAll(pairs.Select(PassOneAsync));
         var clock = Stopwatch.StartNew();
-        Signals.Send(brokers.ProcessIds[0], Signals.Kill);
+        Signals.Send(Brokers.ProcessIds[0], Signals.Kill);
         await Task.WhenAll(pairs.Select(PassOneAsync));
         var seconds = clock.Elapsed.TotalSeconds;
         pairs.ForEach(pair => pair.Dispose());
@@ -180,25 +181,25 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     private async Task<(double, double, double)> SampleAsync(Func<long> confirmed)
     {
         await Task.Delay(WarmUp);
-        var (before, cpuBefore, clock) = (confirmed(), brokers.Sum(node => node.CpuSeconds), Stopwatch.StartNew());
+        var (before, cpuBefore, clock) = (confirmed(), Brokers.Sum(node => node.CpuSeconds), Stopwatch.StartNew());
         await Task.Delay(Measured);
-        var (count, seconds, cpu) = (confirmed() - before, clock.Elapsed.TotalSeconds, brokers.Sum(node => node.CpuSeconds) - cpuBefore);
-        return (count / seconds, cpu * 1e6 / count, brokers.ResidentMegabytes);
+        var (count, seconds, cpu) = (confirmed() - before, clock.Elapsed.TotalSeconds, Brokers.Sum(node => node.CpuSeconds) - cpuBefore);
+        return (count / seconds, cpu * 1e6 / count, Brokers.ResidentMegabytes);
     }
 
     private async Task<Pair> OpenAsync(int declaringNode, int publishingNode, int consumingNode)
     {
-        var pair = new Pair(AmqpShape.NewName(), await brokers.ConnectAsync(publishingNode), await brokers.ConnectAsync(consumingNode));
-        using (var declaring = await brokers.ConnectAsync(declaringNode))
-            await declaring.DeclareAsync(pair.Queue, type);
+        var pair = new Pair(AmqpShape.NewName(), await Brokers.ConnectAsync(publishingNode), await Brokers.ConnectAsync(consumingNode));
+        using (var declaring = await Brokers.ConnectAsync(declaringNode))
+            await declaring.DeclareAsync(pair.Queue, Type);
         pair.Consumer.OnDelivery = delivery =>
         {
             pair.Consumer.Acknowledge(delivery);
             pair.ReadBelow = delivery.Number + 1;
         };
         // Another node of RabbitMQ may not know the queue yet.
-        await pair.Publisher.DeclareAsync(pair.Queue, type);
-        await pair.Consumer.DeclareAsync(pair.Queue, type);
+        await pair.Publisher.DeclareAsync(pair.Queue, Type);
+        await pair.Consumer.DeclareAsync(pair.Queue, Type);
         await pair.Publisher.SelectConfirmsAsync();
         await pair.Consumer.ConsumeAsync(pair.Queue, Window);
         return pair;

@@ -8,7 +8,6 @@ internal static class AmqpSuite
 {
     private const int Port = 24_892;
     private const int AmqpPort = 25_100;
-    public const int RabbitPort = 25_200;
 
     public static async Task<int> RunAsync(string server, string[] args)
     {
@@ -17,21 +16,8 @@ internal static class AmqpSuite
             Console.WriteLine("RabbitMQ is skipped, because rabbitmq-server is not on the PATH.");
         foreach (var count in numbers is [_, var only] ? [only] : new[] { 1, 3 })
         {
-            var rabbits = new List<RabbitNode>();
-            try
-            {
-                while (RabbitNode.Executable is { } executable && rabbits.Count < count)
-                {
-                    rabbits.Add(new(executable, RabbitPort + (10 * rabbits.Count), first: rabbits.FirstOrDefault()));
-                    await (await rabbits[^1].ConnectAsync()).DisposeAsync();
-                }
-
-                await CompareAsync(server, count, rabbits, rounds: numbers.FirstOrDefault(3));
-            }
-            finally
-            {
-                await Task.WhenAll(rabbits.Select(node => node.DisposeAsync().AsTask()));
-            }
+            await using var rabbits = await RabbitCluster.StartAsync(count);
+            await CompareAsync(server, count, rabbits.Brokers, rounds: numbers.FirstOrDefault(3));
         }
 
         return 0;
@@ -49,13 +35,12 @@ internal static class AmqpSuite
         return brokers;
     }
 
-    private static async Task CompareAsync(string server, int count, List<RabbitNode> rabbits, int rounds)
+    private static async Task CompareAsync(string server, int count, AmqpBrokers rabbit, int rounds)
     {
         await using var cluster = Start(server, count);
         var own = await ReachAsync(cluster);
-        var rabbit = new AmqpBrokers([.. rabbits.Select(node => node.Port)], [.. rabbits.Select(node => node.ProcessId)]);
         List<(string Name, AmqpBrokers Brokers, string Type)> columns = [("LogCluster", own, "quorum")];
-        if (rabbits.Count > 0)
+        if (rabbit.Ports.Length > 0)
             columns.AddRange(("RabbitMQ, quorum", rabbit, "quorum"), ("RabbitMQ, classic", rabbit, "classic"));
 
         List<(string Column, string Row, double Value)> figures =

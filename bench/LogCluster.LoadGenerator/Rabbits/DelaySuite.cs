@@ -48,7 +48,7 @@ internal static class DelaySuite
 
         if (RabbitNode.Executable is not { } executable)
             return;
-        await using var rabbit = new RabbitNode(executable, AmqpSuite.RabbitPort);
+        await using var rabbit = new RabbitNode(executable, RabbitCluster.Port);
         await (await rabbit.ConnectAsync()).DisposeAsync();
         await MeasureTtlAsync("RabbitMQ", new(new([rabbit.Port], [rabbit.ProcessId])));
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using LogCluster.Harness.Clients;
+using LogCluster.LoadGenerator.Reports;
 
 namespace LogCluster.LoadGenerator.Rabbits;
 
@@ -12,18 +13,26 @@ internal static class ShapeSuite
 {
     private static readonly TimeSpan RoundTime = TimeSpan.FromSeconds(3);
 
-    private static readonly (string Name, Func<AmqpBrokers, Task<long>> RunAsync)[] Shapes =
+    public static readonly Shape[] Shapes =
     [
-        ("messages of 1 MB", Flow(new(BodyBytes: 1_000_000, Window: 5, Prefetch: 5))),
-        ("100 kB to 20 queues", Flow(new(BodyBytes: 100_000, Window: 5, Prefetch: 10, QueueCount: 20))),
-        ("a declaration before each publish", brokers => RepeatAsync(brokers, DeclareAndPublishAsync)),
-        ("transient messages, confirmed one by one", Flow(new(BodyBytes: 1_000, Window: 1, Prefetch: 100, IsTransient: true))),
-        ("a publisher without confirms", Flow(new(BodyBytes: 100, Window: 0, Prefetch: 100, IsTransient: true))),
-        ("durable queues that come and go", brokers => RepeatAsync(brokers, (client, _) => ComeAndGoAsync(client))),
+        new("1 MB messages/s", Target.AtLeast(1), Flow(new(BodyBytes: 1_000_000, Window: 5, Prefetch: 5))),
+        new(
+            "100 kB to 20 queues, deliveries/s",
+            Target.AtLeast(0.7),
+            Flow(new(BodyBytes: 100_000, Window: 5, Prefetch: 10, QueueCount: 20))
+        ),
+        new("unconfirmed messages/s", Target.AtLeast(1), Flow(new(BodyBytes: 100, Window: 0, Prefetch: 100, IsTransient: true))),
+        new(
+            "transient messages/s, confirmed singly",
+            Target.AtLeast(1).Tracked,
+            Flow(new(BodyBytes: 1_000, Window: 1, Prefetch: 100, IsTransient: true))
+        ),
+        new("declare and publish, messages/s", Target.AtLeast(1).Tracked, Repeat(DeclareAndPublishAsync)),
+        new("durable queue churn, queues/s", Target.AtLeast(1).Tracked, Repeat((client, _) => ComeAndGoAsync(client))),
     ];
 
     private static readonly RoundTable<Round> Table = new(
-        ("a second", "N0", round => round.Count / RoundTime.TotalSeconds),
+        ("per second", "N0", round => round.PerSecond),
         ("CPU µs each", "N0", round => round.CpuSeconds * 1e6 / round.Count),
         ("kB written each", "N1", round => round.WrittenBytes / 1e3 / round.Count)
     );
@@ -32,61 +41,60 @@ internal static class ShapeSuite
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var roundCount = args is [var text] ? int.Parse(text, CultureInfo.InvariantCulture) : 3;
-        await using var rabbit = RabbitNode.Executable is { } executable ? new RabbitNode(executable, AmqpSuite.RabbitPort) : null;
-        List<(string Name, Func<Func<AmqpBrokers, Task<long>>, Task<Round>> MeasureAsync)> brokers =
-        [
-            ("LogCluster", shape => MeasureAsync(options.Server, shape)),
-        ];
+        await using var rabbit = await RabbitCluster.StartAsync(1);
+        List<(string Name, Runner Run)> brokers = [("LogCluster", OnNewNode(options.Server))];
         if (options.Earlier is { } earlier)
-            brokers.Add(("earlier", shape => MeasureAsync(earlier, shape)));
-        if (rabbit is not null)
-        {
-            await (await rabbit.ConnectAsync()).DisposeAsync();
-            brokers.Add(("RabbitMQ", shape => MeasureAsync(new AmqpBrokers([rabbit.Port], [rabbit.ProcessId]), shape)));
-        }
+            brokers.Add(("earlier", OnNewNode(earlier)));
+        if (rabbit.Nodes.Count > 0)
+            brokers.Add(("RabbitMQ", On(rabbit.Brokers)));
 
         Console.WriteLine(string.Join('\n', Table.Head));
-        foreach (var (name, shape) in Shapes)
+        foreach (var shape in Shapes)
         {
             var rounds = brokers.ToDictionary(broker => broker.Name, _ => new List<Round>(), StringComparer.Ordinal);
             foreach (var broker in Enumerable.Repeat(brokers, roundCount).SelectMany(round => round))
-                rounds[broker.Name].Add(await broker.MeasureAsync(shape));
-            Console.WriteLine(string.Join('\n', Table.Rows(name, rounds)));
+                rounds[broker.Name].Add(await broker.Run(shape, RoundTime));
+            Console.WriteLine(string.Join('\n', Table.Rows(shape.Name, rounds)));
         }
 
         return 0;
     }
 
-    private static async Task<Round> MeasureAsync(string server, Func<AmqpBrokers, Task<long>> shape)
-    {
-        await using var node = AmqpSuite.Start(server, count: 1);
-        var brokers = await AmqpSuite.ReachAsync(node);
+    /// <summary>Starts a new node for each round.</summary>
+    public static Runner OnNewNode(string server) =>
+        async (shape, time) =>
+        {
+            await using var node = AmqpSuite.Start(server, count: 1);
+            var brokers = await AmqpSuite.ReachAsync(node);
 
-        // The first queue also creates the internal topics.
-        using (var client = await brokers.ConnectAsync(0))
-            await ComeAndGoAsync(client);
-        return await MeasureAsync(brokers, shape);
-    }
+            // The first queue also creates the internal topics.
+            using (var client = await brokers.ConnectAsync(0))
+                await ComeAndGoAsync(client);
+            return await On(brokers)(shape, time);
+        };
 
-    private static async Task<Round> MeasureAsync(AmqpBrokers broker, Func<AmqpBrokers, Task<long>> shape)
-    {
-        PageCache.Flush();
-        var id = broker.ProcessIds[0];
-        var (cpuSeconds, writtenBytes) = (ProcessFigures.Of(id).CpuSeconds, ProcessFigures.WrittenBytesOf(id));
-        return new(await shape(broker), ProcessFigures.Of(id).CpuSeconds - cpuSeconds, ProcessFigures.WrittenBytesOf(id) - writtenBytes);
-    }
+    public static Runner On(AmqpBrokers broker) =>
+        async (shape, time) =>
+        {
+            PageCache.Flush();
+            var id = broker.ProcessIds[0];
+            var (cpuSeconds, writtenBytes) = (ProcessFigures.Of(id).CpuSeconds, ProcessFigures.WrittenBytesOf(id));
+            var count = await shape.RunAsync(broker, time);
+            return new(count, time, ProcessFigures.Of(id).CpuSeconds - cpuSeconds, ProcessFigures.WrittenBytesOf(id) - writtenBytes);
+        };
 
-    private static Func<AmqpBrokers, Task<long>> Flow(AmqpShape shape) => brokers => shape.RunAsync(brokers, RoundTime);
+    private static Func<AmqpBrokers, TimeSpan, Task<long>> Flow(AmqpShape shape) => (brokers, time) => shape.RunAsync(brokers, time);
 
-    private static async Task<long> RepeatAsync(AmqpBrokers brokers, Func<AmqpSocket, string, Task> step)
-    {
-        using var client = await brokers.ConnectAsync(0);
-        var (queue, count) = (AmqpShape.NewName(), 0L);
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < RoundTime; count++)
-            await step(client, queue);
-        await client.DeleteAsync(queue);
-        return count;
-    }
+    private static Func<AmqpBrokers, TimeSpan, Task<long>> Repeat(Func<AmqpSocket, string, Task> step) =>
+        async (brokers, time) =>
+        {
+            using var client = await brokers.ConnectAsync(0);
+            var (queue, count) = (AmqpShape.NewName(), 0L);
+            for (var clock = Stopwatch.StartNew(); clock.Elapsed < time; count++)
+                await step(client, queue);
+            await client.DeleteAsync(queue);
+            return count;
+        };
 
     private static async Task DeclareAndPublishAsync(AmqpSocket client, string queue)
     {
@@ -102,5 +110,15 @@ internal static class ShapeSuite
         await client.DeleteAsync(queue);
     }
 
-    private sealed record Round(long Count, double CpuSeconds, long WrittenBytes);
+    /// <summary>Runs one round on one broker.</summary>
+    public delegate Task<Round> Runner(Shape shape, TimeSpan time);
+
+    /// <param name="Target">The target for our throughput, relative to RabbitMQ.</param>
+    /// <param name="RunAsync">Returns the number of operations in the given time.</param>
+    public sealed record Shape(string Name, Target Target, Func<AmqpBrokers, TimeSpan, Task<long>> RunAsync);
+
+    public sealed record Round(long Count, TimeSpan Time, double CpuSeconds, long WrittenBytes)
+    {
+        public double PerSecond => Count / Time.TotalSeconds;
+    }
 }

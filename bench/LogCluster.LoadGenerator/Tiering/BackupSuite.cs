@@ -9,7 +9,7 @@ namespace LogCluster.LoadGenerator.Tiering;
 /// Measures what a backup into MinIO costs a producer, the restore throughput, the commit delay, and the objects of an idle cluster.
 /// It checks each restored byte. Prints Markdown.
 /// </summary>
-internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, long sizeBytes)
+internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, long sizeBytes, string logctl)
 {
     private const int Port = 24_992;
     private const int IdlePartitionCount = 10_000;
@@ -29,8 +29,7 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
             return 2;
         }
 
-        Environment.SetEnvironmentVariable("AWS_ACCESS_KEY_ID", MinioProcess.KeyId);
-        Environment.SetEnvironmentVariable("AWS_SECRET_ACCESS_KEY", MinioProcess.Secret);
+        SetCredentials();
         await using var store = await MinioProcess.StartAsync();
         await using var broker = new LogClusterBroker(server, Port);
         broker.Start();
@@ -38,15 +37,50 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
         var suite = new BackupSuite(
             broker,
             store,
-            (long)(1e9 * (args is [var given] ? double.Parse(given, CultureInfo.InvariantCulture) : DefaultGigabytes))
+            (long)(1e9 * (args is [var given] ? double.Parse(given, CultureInfo.InvariantCulture) : DefaultGigabytes)),
+            Executables.Logctl
         );
         Console.WriteLine("| | aim | measured |\n|---|---|---|");
         await suite.MeasureProducerAsync();
         await suite.MeasureRestoreAsync();
-        await MeasureCommitsAsync();
+        await suite.MeasureCommitsAsync();
         await suite.MeasureIdleAsync();
         return 0;
     }
+
+    /// <summary>Returns each round's restore throughput relative to a plain download, and checks the last restore.</summary>
+    public static async Task<double[]> MeasureRestoreRatiosAsync(string server, string logctl, long sizeBytes, int rounds)
+    {
+        SetCredentials();
+        await using var store = await MinioProcess.StartAsync();
+        await using var broker = new LogClusterBroker(server, Port);
+        await FirstProduce.TimeAsync(broker.Start, Port);
+        var suite = new BackupSuite(broker, store, sizeBytes, logctl);
+        await suite.ProduceAsync();
+        await suite.LogctlAsync($"backup start {store.BackupAddress} --lag 1d");
+        await suite.LogctlAsync("backup now --timeout 2m");
+        var (packs, atMs) = (await suite.ListPacksAsync(), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        await store.DownloadAsync(packs);
+        var ratios = await Rounds.RepeatAsync(rounds, async () =>
+        {
+            await suite.LogctlAsync($"topics delete {NumberedLog.Topic} --execute");
+            PageCache.Flush();
+            var plain = await suite.RateOfAsync(() => store.DownloadAsync(packs));
+            return await suite.RateOfAsync(() => suite.LogctlAsync($"restore topic {NumberedLog.Topic} --at @{atMs} --execute")) / plain;
+        });
+        var log = new NumberedLog(broker.Bootstrap, sizeBytes);
+        log.Read(from: 0, log.Count);
+        return ratios;
+    }
+
+    private static void SetCredentials()
+    {
+        Environment.SetEnvironmentVariable("AWS_ACCESS_KEY_ID", MinioProcess.KeyId);
+        Environment.SetEnvironmentVariable("AWS_SECRET_ACCESS_KEY", MinioProcess.Secret);
+    }
+
+    private async Task<string[]> ListPacksAsync() =>
+        [.. (await minio.ListAsync()).Where(key => key.EndsWith(".pack", StringComparison.Ordinal))];
 
     /// <summary>With so short a lag the copy runs all the time, which is the worst case.</summary>
     private async Task MeasureProducerAsync()
@@ -76,7 +110,7 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
     private async Task MeasureRestoreAsync()
     {
         await LogctlAsync($"topics delete {NumberedLog.Topic} --execute");
-        string[] packs = [.. (await minio.ListAsync()).Where(key => key.EndsWith(".pack", StringComparison.Ordinal))];
+        var packs = await ListPacksAsync();
         var (direct, at) = (minio.BackupAddress.Split("http://")[1], $"--at @{DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()}");
         using (var proxy = new LatencyProxy(IPEndPoint.Parse(direct), LatencyMs))
         {
@@ -128,7 +162,7 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
     }
 
     /// <summary>Commits continuously on three nodes. Each second's longest commit bounds the delay by its restore point.</summary>
-    private static async Task MeasureCommitsAsync()
+    private async Task MeasureCommitsAsync()
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-commits-");
         await using (var cluster = await BrokerCluster.StartAsync())
@@ -194,6 +228,5 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
 
     private Task LogctlAsync(string line) => LogctlAsync(node.Bootstrap, line);
 
-    private static Task LogctlAsync(string bootstrap, string line) =>
-        new Tool(Executables.Logctl, ["-b", bootstrap, .. line.Split(' ')]).RunAsync();
+    private Task LogctlAsync(string bootstrap, string line) => new Tool(logctl, ["-b", bootstrap, .. line.Split(' ')]).RunAsync();
 }

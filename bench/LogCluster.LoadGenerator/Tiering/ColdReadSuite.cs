@@ -25,17 +25,10 @@ internal static class ColdReadSuite
         writer.Start();
         await FirstProduce.TimeAsync(() => { }, Port);
         await Harness.Clients.StockClient.CreateAsync(writer.Bootstrap, "tail");
-        await Harness.Clients.StockClient.CreateAsync(
-            writer.Bootstrap,
-            NumberedLog.Topic,
-            $"segment.bytes={SegmentBytes}",
-            "file.delete.delay.ms=0"
-        );
-        var log = new NumberedLog(writer.Bootstrap, sizeBytes);
-        log.Write();
+        var log = await WriteAsync(writer, sizeBytes);
         var local = await MeasureAsync(writer, () => Task.Run(() => log.Read(from: 0, log.Count)));
         Console.WriteLine($"From local disk: {sizeBytes / 1e6 / local.Seconds:F0} MB/s, with a producer p99 of {local.P99Ms:F1} ms.\n");
-        await OffloadAsync(writer);
+        await OffloadAsync(writer, Executables.Logctl);
         writer.Terminate();
 
         Console.WriteLine(
@@ -43,7 +36,7 @@ internal static class ColdReadSuite
                 + "| producer p99 alone, ms | beside the cold read | ratio (target 1.2) | beside the plain download |"
         );
         Console.WriteLine("|---|---|---|---|---|---|---|---|---|");
-        string[] segments = [.. (await minio.ListAsync()).Where(key => key.EndsWith(".log", StringComparison.Ordinal))];
+        var segments = await SegmentsInAsync(minio);
         await minio.DownloadAsync(segments);
         foreach (var latencyMs in (int[])[0, 30, 100])
         {
@@ -68,6 +61,41 @@ internal static class ColdReadSuite
         return 0;
     }
 
+    /// <summary>Returns each round's cold read throughput relative to a plain download, without added latency or a producer.</summary>
+    public static async Task<double[]> MeasureRatiosAsync(string server, string logctl, long sizeBytes, int rounds)
+    {
+        await using var minio = await MinioProcess.StartAsync();
+        await using var node = new LogClusterBroker(server, Port) { Settings = SettingsOf(minio, minio.Address) };
+        await FirstProduce.TimeAsync(node.Start, Port);
+        var log = await WriteAsync(node, sizeBytes);
+        await OffloadAsync(node, logctl);
+        var segments = await SegmentsInAsync(minio);
+        await minio.DownloadAsync(segments);
+        return await Rounds.RepeatAsync(rounds, async () =>
+        {
+            // A restart empties the node's cache of remote segments.
+            await FirstProduce.TimeAsync(node.Restart, Port);
+            PageCache.Flush();
+            var clock = Stopwatch.StartNew();
+            await minio.DownloadAsync(segments);
+            var plain = clock.Elapsed;
+            log.Read(from: 0, log.Count);
+            return plain / (clock.Elapsed - plain);
+        });
+    }
+
+    private static async Task<NumberedLog> WriteAsync(LogClusterBroker node, long sizeBytes)
+    {
+        string[] settings = [$"segment.bytes={SegmentBytes}", "file.delete.delay.ms=0"];
+        await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, NumberedLog.Topic, settings);
+        var log = new NumberedLog(node.Bootstrap, sizeBytes);
+        log.Write();
+        return log;
+    }
+
+    private static async Task<string[]> SegmentsInAsync(MinioProcess minio) =>
+        [.. (await minio.ListAsync()).Where(key => key.EndsWith(".log", StringComparison.Ordinal))];
+
     private static string[] SettingsOf(MinioProcess minio, string endpoint) =>
         [
             minio.Setting.Replace(minio.Address, endpoint, StringComparison.Ordinal),
@@ -77,10 +105,10 @@ internal static class ColdReadSuite
             $"rsm.config.storage.aws.secret.access.key={MinioProcess.Secret}",
         ];
 
-    private static async Task OffloadAsync(LogClusterBroker node)
+    private static async Task OffloadAsync(LogClusterBroker node, string logctl)
     {
         string[] tiered = ["--set", "remote.storage.enable=true", "--set", "local.retention.bytes=0"];
-        await new Tool(Executables.Logctl, ["-b", node.Bootstrap, "topics", "alter", NumberedLog.Topic, .. tiered]).RunAsync();
+        await new Tool(logctl, ["-b", node.Bootstrap, "topics", "alter", NumberedLog.Topic, .. tiered]).RunAsync();
         var directory = new DirectoryInfo($"{node.DataDirectory}/{NumberedLog.Topic}-0");
         await Wait.UntilAsync(() => directory.GetFiles("*.log") is [{ Length: 0 }], timeout: Wait.LongTimeout);
     }

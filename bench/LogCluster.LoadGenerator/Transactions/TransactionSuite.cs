@@ -125,6 +125,9 @@ internal sealed class TransactionRow(MeasuredCluster cluster, TimeSpan? interval
 /// <summary>A producer of Confluent.Kafka that sends as fast as it can.</summary>
 internal static class TransactionalLoad
 {
+    /// <summary>The topic of <see cref="RunSmall"/>, which the caller creates.</summary>
+    public const string SmallTopic = "small-transactions";
+
     private const int RecordBytes = 1_000;
     private const double BytesPerMegabyte = 1e6;
 
@@ -174,6 +177,44 @@ internal static class TransactionalLoad
         }
 
         return (sent * RecordBytes / BytesPerMegabyte / clock.Elapsed.TotalSeconds, commits);
+    }
+
+    /// <summary>Commits one record and one consumer offset at a time, and returns the transactions per second.</summary>
+    public static double RunSmall(string bootstrap, TimeSpan time)
+    {
+        using var consumer = new ConsumerBuilder<Ignore, Ignore>(new ConsumerConfig { GroupId = SmallTopic })
+            .SetLogHandler((_, _) => { })
+            .Build();
+        var group = consumer.ConsumerGroupMetadata;
+        using var producer = new ProducerBuilder<Null, byte[]>(
+            new ProducerConfig
+            {
+                BootstrapServers = bootstrap,
+                TransactionalId = SmallTopic,
+                LingerMs = 0,
+                SocketNagleDisable = true,
+
+                // With the default of 100 ms, a single retry would take as long as many transactions.
+                RetryBackoffMs = 1,
+            }
+        ).Build();
+        producer.InitTransactions(Wait.DefaultTimeout);
+        var (partition, message) = (new TopicPartition(SmallTopic, 0), new Message<Null, byte[]> { Value = new byte[RecordBytes] });
+
+        // The first transaction also looks up the leader and the group coordinator.
+        Commit(offset: 0);
+        var (count, clock) = (0, Stopwatch.StartNew());
+        while (clock.Elapsed < time)
+            Commit(++count);
+        return count / clock.Elapsed.TotalSeconds;
+
+        void Commit(long offset)
+        {
+            producer.BeginTransaction();
+            producer.ProduceAsync(partition, message).GetAwaiter().GetResult();
+            producer.SendOffsetsToTransaction([new(partition, offset)], group, Wait.DefaultTimeout);
+            producer.CommitTransaction(Wait.DefaultTimeout);
+        }
     }
 
     /// <summary>Completes when the records are acknowledged, and returns their number.</summary>

@@ -97,4 +97,10 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
 
     /// <summary>The topics' <c>retention.bytes</c>. A segment has half that size. Null means that retention deletes nothing.</summary>
     public int? RetentionBytes { get; init; }
+
+    public static Workload Find(string name) =>
+        Array.Find(All, workload => workload.Name == name)
+        ?? throw new ArgumentException(
+            $"There is no workload {name}. These exist: {string.Join(", ", All.Select(workload => workload.Name))}"
+        );
 }

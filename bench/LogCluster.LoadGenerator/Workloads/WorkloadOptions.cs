@@ -24,7 +24,7 @@ internal sealed record WorkloadOptions(Workload[] Workloads, int Rounds, TimeSpa
         var options = Default;
         if (args is [var names, ..] && !names.StartsWith("--", StringComparison.Ordinal))
         {
-            options = options with { Workloads = names == "all" ? Workload.All : [.. names.Split(',').Select(Find)] };
+            options = options with { Workloads = names == "all" ? Workload.All : [.. names.Split(',').Select(Workload.Find)] };
             args = args[1..];
         }
 
@@ -50,10 +50,4 @@ internal sealed record WorkloadOptions(Workload[] Workloads, int Rounds, TimeSpa
 
         return options;
     }
-
-    private static Workload Find(string name) =>
-        Array.Find(Workload.All, workload => workload.Name == name)
-        ?? throw new ArgumentException(
-            $"There is no workload {name}. These exist: {string.Join(", ", Workload.All.Select(workload => workload.Name))}"
-        );
 }

@@ -7,7 +7,7 @@ namespace LogCluster.Interop.Kubernetes;
 [Collection(nameof(OnKubernetes))]
 public sealed class DeploymentTests(ITestOutputHelper output)
 {
-    /// <summary>It also prints the time of each task, for bench/RESULTS.md.</summary>
+    /// <summary>It also prints the time of each task.</summary>
     [KubernetesFact(Needs.NodePorts)]
     public async Task A_release_goes_from_its_installation_to_its_removal_as_the_page_shows()
     {

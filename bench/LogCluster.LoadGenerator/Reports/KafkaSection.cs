@@ -1,0 +1,96 @@
+using LogCluster.LoadGenerator.Clusters;
+using LogCluster.LoadGenerator.Workloads;
+
+namespace LogCluster.LoadGenerator.Reports;
+
+/// <summary>Compares one node with Apache Kafka: startup, latency, large batches and small requests.</summary>
+internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Kafka")
+{
+    private const int Port = 20_892;
+    private const int EarlierPort = 21_092;
+    private const int KafkaPort = 23_392;
+    private const int RecordBytes = 1_000;
+
+    /// <summary>The records of a large-batch run for each second of its nominal duration.</summary>
+    private const int BulkRecordsPerSecond = 250_000;
+
+    private int _runs;
+
+    public override string? Missing =>
+        options.Suite.KafkaDirectory is null ? "Kafka was not found. Run tests/setup/fetch-kafka 4.4.0, or set KAFKA_HOME." : null;
+
+    public override async Task<(string PeerVersion, List<Row> Rows)> MeasureAsync()
+    {
+        var scripts = options.Suite.KafkaDirectory!;
+        var rows = await MeasureStartupAsync(scripts);
+        await using var own = new NodeCluster(options.Own.Server, Port, 1);
+        await using var earlier = options.Earlier is { } build ? new NodeCluster(build.Server, EarlierPort, 1) : null;
+        await using var kafka = new KafkaCluster(scripts, KafkaPort, 1, "group.initial.rebalance.delay.ms=0");
+        List<MeasuredCluster> all = [.. new MeasuredCluster?[] { own, earlier, kafka }.OfType<MeasuredCluster>()];
+        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, earlier, ReportOptions.JvmWarmUpRounds);
+
+        var workload = Workload.Find("1-topic-16-partitions-1kb");
+        rows.AddRange(
+            await comparison.MeasureAsync(
+                (cluster, time) => WorkloadRun.MeasureAsync(cluster, workload, ++_runs, time),
+                ("50,000 records/s: median latency, ms", Target.Lower, figures => figures.EndToEnd.At(0.5)),
+                ("50,000 records/s: p99 latency, ms", Target.Lower, figures => figures.EndToEnd.At(0.99))
+            )
+        );
+        rows.AddRange(
+            await comparison.MeasureAsync(
+                TransferAsync,
+                ("produce, MB/s", Target.Higher, figures => figures.In.MegabytesPerSecond),
+                ("produce, CPU s/GB", Target.AtMost(0.3), figures => figures.In.CpuPerGigabyte),
+                ("consume, MB/s", Target.AtLeast(1), figures => figures.Out.MegabytesPerSecond),
+                ("consume, CPU s/GB", Target.AtMost(0.3), figures => figures.Out.CpuPerGigabyte)
+            )
+        );
+
+        // Small requests use code that the JVM has not compiled yet, and one client alone would take too long to warm it up.
+        var warmUp = new RequestCostSuite.Load("warm-up", Partitions: 16, Connections: 50, InFlight: 1);
+        await warmUp.CreateTopicAsync(kafka);
+        await warmUp.ProduceAsync(kafka, 2 * ReportOptions.JvmWarmUpRounds * options.RoundTime);
+        foreach (var load in RequestCostSuite.Loads)
+        {
+            await Task.WhenAll(all.Select(load.CreateTopicAsync));
+            rows.AddRange(
+                await comparison.MeasureAsync(
+                    load.MeasureCpuAsync,
+                    ($"{load.Name}: CPU µs/request", Target.AtMost(0.3).Tracked, figures => figures.CpuMicroseconds)
+                )
+            );
+        }
+
+        var home = (await new Tool($"{scripts}/home").OutputAsync()).Trim();
+        return (JarVersion($"{home}/libs/*", "kafka-clients") ?? "unknown", rows);
+    }
+
+    /// <summary>Each broker starts once, because formatting and starting Kafka takes longer than most workloads.</summary>
+    private async Task<List<Row>> MeasureStartupAsync(string scripts)
+    {
+        await using var own = new LogClusterBroker(options.Own.Server, Port);
+        var (ownMs, ownMegabytes) = await Suite.StartIdleAsync(own);
+        await using var kafka = new KafkaBroker(scripts, KafkaPort);
+        kafka.Format();
+        var (kafkaMs, kafkaMegabytes) = await Suite.StartIdleAsync(kafka);
+        return
+        [
+            new("startup to first record, ms", Target.Lower, [ownMs], [kafkaMs]),
+            new("idle memory, MB", Target.Lower, [ownMegabytes], [kafkaMegabytes]),
+        ];
+    }
+
+    private async Task<(Suite.Cost In, Suite.Cost Out)> TransferAsync(MeasuredCluster cluster, TimeSpan time)
+    {
+        var (topic, count) = ($"bulk-{++_runs}", (long)(BulkRecordsPerSecond * time.TotalSeconds));
+        var (payload, gigabytes) = (Payload.Of(RecordBytes), count * RecordBytes / 1e9);
+        await cluster.CreateAsync([topic], 1);
+        await cluster.UntilLedAsync([topic], 1);
+        PageCache.Flush();
+        return (
+            Suite.Timed(cluster.ProcessIdOf(1), gigabytes, () => StockClient.Produce(cluster.Bootstrap, topic, payload, count, "none")),
+            Suite.Timed(cluster.ProcessIdOf(1), gigabytes, () => StockClient.Consume(cluster.Bootstrap, topic, count))
+        );
+    }
+}
