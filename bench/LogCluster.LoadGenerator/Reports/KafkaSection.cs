@@ -47,11 +47,13 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
             )
         );
 
-        // Small requests use code that the JVM has not compiled yet, and one client alone would take too long to warm it up.
+        // Small requests use code that the JVM has not compiled yet.
         var warmUp = new RequestCostSuite.Load("warm-up", Partitions: 16, Connections: 50, InFlight: 1);
         await warmUp.CreateTopicAsync(kafka);
         await warmUp.ProduceAsync(kafka, 2 * ReportOptions.JvmWarmUpRounds * options.RoundTime);
-        foreach (var load in RequestCostSuite.Loads)
+
+        // The single client is last: it sends the fewest requests, so any remaining compilation would inflate its figure most.
+        foreach (var load in RequestCostSuite.Loads.OrderByDescending(load => load.Connections))
         {
             await Task.WhenAll(all.Select(load.CreateTopicAsync));
             rows.AddRange(
