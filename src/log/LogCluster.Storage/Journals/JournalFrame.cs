@@ -32,6 +32,9 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
     /// <summary>The logs with entries in this frame, each with its end offset after its last entry.</summary>
     public IReadOnlyDictionary<IJournaledLog, JournaledEnd> Ends => _ends;
 
+    /// <summary>The appends that were announced for this frame; null if there are none.</summary>
+    public SiblingAppends? Siblings { get; set; }
+
     /// <summary>Adds an entry for a log's append or truncation to this frame.</summary>
     /// <param name="batches">The appended batches; empty for a truncation.</param>
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)

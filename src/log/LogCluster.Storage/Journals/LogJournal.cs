@@ -76,8 +76,8 @@ public sealed class LogJournal : IDisposable
     public static bool HasFilesIn(IDisk disk, string directory) => JournalFile.FindAll(disk, directory).Count > 0;
 
     /// <summary>
-    /// Called after each frame's first entry, to schedule <see cref="TrySync"/> and <see cref="Notify"/>. Runs under locks, so it must not
-    /// do the work itself.
+    /// Called after each frame's first entry and after its last announced entry, to schedule <see cref="TrySync"/> and
+    /// <see cref="Notify"/>. Runs under locks, so it must not do the work itself.
     /// </summary>
     public Action? EntryAdded { get; set; }
 
@@ -97,20 +97,51 @@ public sealed class LogJournal : IDisposable
     /// <param name="batches">The appended batches, which are copied; empty for a truncation.</param>
     internal long Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
-        bool isFirst;
+        bool isDue;
         JournalFrame frame;
         lock (_adding)
         {
             frame = _next;
-            isFirst = frame.IsEmpty;
+            var endsWait = frame.Siblings?.OnAppended(log) == true;
+            isDue = frame.IsEmpty || endsWait;
             frame.Add(log, from, end, batches);
         }
 
-        if (isFirst)
+        if (isDue)
             EntryAdded?.Invoke();
         if (frame.SizeBytes > FrameBytesMax)
             TrySync();
         return frame.Number;
+    }
+
+    /// <summary>Announces one append to each of these logs, unless the open frame already has entries, which must not wait.</summary>
+    internal void Announce(IEnumerable<IJournaledLog> logs)
+    {
+        lock (_adding)
+        {
+            if (_next.IsEmpty)
+                _next.Siblings = new(logs);
+        }
+    }
+
+    /// <summary>Called for an append that gets no entry now, so that the next flush does not wait for it.</summary>
+    internal void OnBypassed(IJournaledLog log)
+    {
+        bool endsWait;
+        lock (_adding)
+            endsWait = _next.Siblings?.OnAppended(log) == true;
+        if (endsWait)
+            EntryAdded?.Invoke();
+    }
+
+    /// <summary>
+    /// Returns true, at most once per frame, if announced appends are still missing. The caller should then postpone <see cref="TrySync"/>
+    /// until the next <see cref="EntryAdded"/> or a short timeout.
+    /// </summary>
+    public bool TryDeferSync()
+    {
+        lock (_adding)
+            return !_next.IsEmpty && _next.Siblings?.TryDefer() == true;
     }
 
     /// <summary>

@@ -14,6 +14,9 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     /// <summary>The time until the next attempt while the disk is full, or no file can be opened.</summary>
     private static readonly TimeSpan FullInterval = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>The longest time that a flush waits for announced appends. They usually arrive within a few thread switches.</summary>
+    private static readonly TimeSpan SiblingTimeout = TimeSpan.FromMilliseconds(5);
+
     private readonly AsyncSignal _syncs = new(runtime.Time);
     private readonly AsyncSignal _bypasses = new(runtime.Time);
     private readonly AsyncSignal _maintenanceDue = new(runtime.Time);
@@ -25,6 +28,8 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         directory.Journal.MaintenanceDue = () => _maintenanceDue.Set();
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
             {
+                if (directory.Journal.TryDeferSync())
+                    return SiblingTimeout;
                 var hasRoom = directory.Journal.TrySync();
                 directory.Journal.Notify();
                 return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;

@@ -56,6 +56,17 @@ public sealed class JournalLink : IJournaledLog
     /// </summary>
     public Action<Exception>? FlushFailed { get; set; }
 
+    /// <summary>
+    /// Announces that each of these logs is about to get an append, so that the logs of one journal share a flush. It is only a hint: if
+    /// an append does not come, the flush of the others starts a few milliseconds later.
+    /// </summary>
+    public static void AnnounceAppends(IEnumerable<PartitionLog> logs)
+    {
+        var links = logs.Where(log => log.Config.FlushesInGroups).Select(log => log.Journal).Distinct();
+        foreach (var siblings in links.GroupBy(link => link._journal).Where(siblings => siblings.Count() > 1))
+            siblings.Key?.Announce(siblings);
+    }
+
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
     bool IJournaledLog.TryFlush()

@@ -48,6 +48,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         var isLarge = _gatheredBytes >= JournalBypass.BytesMin;
         if (_bypassed is { } known)
         {
+            journal.OnBypassed(log);
             // The log may have been truncated meanwhile.
             _bypassed = known with { From = Math.Min(known.From, from) };
             if (isLarge)
@@ -61,6 +62,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         }
         else if (isLarge && (batches.Length >= JournalBypass.AlwaysBytesMin || journal.Bypass.HasRoom))
         {
+            journal.OnBypassed(log);
             Bypass(from, end);
         }
         else
