@@ -197,7 +197,8 @@ internal sealed class KafkaApis(
                 transactions.Verifier,
                 replicas.Partitions.Durable,
                 _metadata,
-                replicas.Live
+                replicas.Live,
+                runtime.Failpoints
             ),
             new EndTxnHandler(transactions.Coordinator),
             new WriteTxnMarkersHandler(transactions.Markers, runtime.Budgets.InterBroker),

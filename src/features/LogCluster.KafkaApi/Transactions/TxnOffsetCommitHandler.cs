@@ -7,6 +7,7 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 using LogCluster.Protocol;
@@ -22,7 +23,8 @@ public sealed class TxnOffsetCommitHandler(
     PartitionVerifier verifier,
     DurableTopics durable,
     MetadataCache metadata,
-    LiveConfig live
+    LiveConfig live,
+    NodeFailpoints failpoints
 ) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     /// <summary>The first version that implicitly adds the group's offsets partition to the transaction.</summary>
@@ -70,7 +72,7 @@ public sealed class TxnOffsetCommitHandler(
         var guard = groups.StartVerification(request);
         OffsetsClaim? claim = null;
         // The transaction coordinator decides which offsets are flushed, so it must learn of every request (decision 0015).
-        if (!durable.IsEmpty || groups.PendingOffsets.MayHaveUnflushed(request.GroupId))
+        if (failpoints.ClaimsOffsets && (!durable.IsEmpty || groups.PendingOffsets.MayHaveUnflushed(request.GroupId)))
         {
             if (groups.PendingOffsets.LeaderEpochOf(request.GroupId) is { } epoch)
                 claim = new(epoch, request.Topics.ConvertAll(topic => topic.Name));
