@@ -112,7 +112,7 @@ public sealed partial class PageCommandsTests : IDisposable
     public async Task Make_knows_each_target()
     {
         foreach (var line in CommandsOf("make"))
-            await new Tool("make", ["--dry-run", "-C", Repository.Root, "MAKE=true", .. line.Split(' ').Skip(1)]).RunAsync();
+            await new Tool("sh", "-c", $"make --dry-run -C '{Repository.Root}' MAKE=true{line["make".Length..]}").RunAsync();
     }
 
     /// <summary>Without Kubernetes, helm only renders the chart with the same values.</summary>
