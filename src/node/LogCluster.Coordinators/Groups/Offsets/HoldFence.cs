@@ -87,7 +87,7 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
     }
 }
 
-/// <summary>How far the owner of a partition has taken notice of an offset reset.</summary>
+/// <summary>Whether the owner of a partition has fetched its offset since a reset.</summary>
 internal enum ResetProgress
 {
     Unfetched,
