@@ -15,7 +15,8 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
     private const int ProtocolPortStep = 10;
 
     /// <param name="workloads">
-    /// The line for the load program, the name of its throughput row, and that row's target. The first workload also gets a CPU row.
+    /// The line for the load program, the name of its row, and that row's target. The row shows the throughput, or the latency if the
+    /// target is an upper limit. The first workload also gets a CPU row.
     /// </param>
     /// <param name="memoryTarget">The target for the resident memory after all workloads.</param>
     protected async Task<List<Row>> CompareAsync(
@@ -39,7 +40,9 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
         var rows = new List<Row>();
         foreach (var (line, workload, target) in workloads)
         {
-            List<(string, Target, Func<Figures, double>)> metrics = [($"{workload}, messages/s", target, figures => figures.PerSecond)];
+            List<(string, Target, Func<Figures, double>)> metrics = target.IsLowerBetter
+                ? [($"{workload}, median latency, ms", target, figures => figures.LatencyMs)]
+                : [($"{workload}, messages/s", target, figures => figures.PerSecond)];
 
             // Other workloads complete too few messages for the resolution of the CPU clock, or include their setup.
             if (line == workloads[0].Line)
@@ -76,8 +79,8 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
         var cpuSeconds = endpoint.CpuSeconds;
         var response = await client.AskAsync($"{endpoint.Port} {(long)time.TotalMilliseconds} {line}");
         var numbers = Array.ConvertAll(response.Split(' '), number => double.Parse(number, CultureInfo.InvariantCulture));
-        var (messages, elapsedMs) = (numbers[0], numbers[1]);
-        return new(messages * 1e3 / elapsedMs, (endpoint.CpuSeconds - cpuSeconds) * 1e6 / messages);
+        var (messages, elapsedMs, latencyMicroseconds) = (numbers[0], numbers[1], numbers.ElementAtOrDefault(2));
+        return new(messages * 1e3 / elapsedMs, (endpoint.CpuSeconds - cpuSeconds) * 1e6 / messages, latencyMicroseconds / 1e3);
     }
 
     private sealed record Endpoint(int Port, int[] ProcessIds)
@@ -87,7 +90,7 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
         public double ResidentMegabytes => ProcessIds.Sum(id => ProcessFigures.Of(id).ResidentMegabytes);
     }
 
-    private sealed record Figures(double PerSecond, double CpuMicroseconds);
+    private sealed record Figures(double PerSecond, double CpuMicroseconds, double LatencyMs);
 }
 
 /// <summary>Compares with Apache RocketMQ, through its Java client.</summary>
@@ -106,7 +109,10 @@ internal sealed class RocketMqSection(ReportOptions options) : JavaSection(optio
             ("async 256", "256 in flight", Target.AtLeast(1)),
             ("sync 1", "1 synchronous producer", Target.AtLeast(1)),
             ("transactional 8", "8 transactional producers", Target.AtLeast(1)),
+            ("ordered 16", "16 ordered producers", Target.AtLeast(1)),
             ("batch 100", "batches of 100", Target.AtLeast(1)),
+            ("backlog 100", "draining a backlog", Target.AtLeast(1)),
+            ("paced 200", "200 messages/s to 64 queues", Target.AtMost(1)),
         ];
         return (Version!, await CompareAsync(broker, client, workloads, Target.AtMost(0.2)));
     }
