@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Groups;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -184,6 +185,33 @@ public sealed class AmqpRestartTests
             Assert.Contains(counts.Index(), one => one.Item <= one.Index);
             Assert.Equal(100, await channel.CountAsync("jobs"));
         });
+    }
+
+    [Fact]
+    public void Unconfirmed_messages_between_declarations_share_more_batches_and_keep_their_order()
+    {
+        var bodies = Enumerable.Range(0, 300).Select(number => $"{number}").ToList();
+        Assert.InRange(CountBatches(confirms: false), 1, CountBatches(confirms: true) * 0.85);
+
+        int CountBatches(bool confirms)
+        {
+            using var cluster = AmqpNodes.Three();
+            cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
+            var leader = cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
+            cluster.RunAmqp(leader, async first =>
+            {
+                var channel = await first.Client.OpenAsync(confirms);
+                foreach (var body in bodies)
+                {
+                    _ = channel.PublishAsync("", "jobs", body);
+                    await channel.DeclareAsync("jobs");
+                }
+
+                foreach (var body in bodies)
+                    Assert.Equal(body, (await channel.GetAsync("jobs"))!["body"]);
+            });
+            return GroupFiles.Batches(cluster.Machine(leader).Disk.ReadAllBytes("/data/jobs-queue-0/00000000000000000000.log")).Count;
+        }
     }
 
     [Fact]

@@ -120,10 +120,13 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
     /// </summary>
     private Task WaitForPublishesAsync(ClientMethod method)
     {
-        if (method is not (ClientMethod.DeclareQueue { Passive: false } or ClientMethod.DeclareExchange or { Id: MethodId.QueueBind }))
-            _waitingDeclarations = 0;
-        else if (_waitingDeclarations == WaitingDeclarationsMax)
+        var isDeclaration =
+            method is ClientMethod.DeclareQueue { Passive: false } or ClientMethod.DeclareExchange or { Id: MethodId.QueueBind };
+        Publisher.IsPacedByDeclarations = isDeclaration && _waitingDeclarations == WaitingDeclarationsMax;
+        if (Publisher.IsPacedByDeclarations)
             return Task.CompletedTask;
+        if (!isDeclaration)
+            _waitingDeclarations = 0;
         else if (Publisher.WaitingSinceMs != long.MaxValue)
             _waitingDeclarations++;
         return Publisher.DrainAsync();

@@ -46,6 +46,9 @@ internal sealed class ChannelPublisher
 
     public bool IsTransactional { get; set; }
 
+    /// <summary>Whether the client declares before each publish, so that its messages arrive one per round trip.</summary>
+    public bool IsPacedByDeclarations { get; set; }
+
     /// <summary>
     /// The monotonic time at which the wait for the oldest in-flight message began; <see cref="long.MaxValue"/> if there is none.
     /// </summary>
@@ -340,7 +343,10 @@ internal sealed class ChannelPublisher
     private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)
     {
         Count(routed);
-        var publication = new Publication(routed.Message, memory, _onDone);
+        var publication = new Publication(routed.Message, memory, _onDone)
+        {
+            MayLinger = IsPacedByDeclarations && !Confirms && _underWay.Count > 0,
+        };
         if (_underWay.Count == 0)
             _progressMs = Node.MonotonicMs;
         _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inboundBytes, routed.Queues));

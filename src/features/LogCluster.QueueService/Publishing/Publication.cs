@@ -34,6 +34,9 @@ internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int
     /// <summary>Whether this is a dead letter or a due message, which has already waited for room under an operator's limit.</summary>
     public bool IsFromOutbox { get; init; }
 
+    /// <summary>Whether the write may wait briefly for more messages, because more are expected and no client awaits a confirm.</summary>
+    public bool MayLinger { get; init; }
+
     public bool IsDone => Volatile.Read(ref _openParts) == 0;
 
     /// <summary>Whether at least one queue may not have stored the message.</summary>

@@ -24,6 +24,9 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     /// </summary>
     protected const int CostlyBatchBytes = 64 << 10;
 
+    /// <summary>How long a small batch waits for more messages; see <see cref="Publication.MayLinger"/>.</summary>
+    private const int LingerMs = 1;
+
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
     private AsyncSignal? _added;
@@ -95,12 +98,20 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         {
             if (batch != SentAhead && SizeOf(batch) > CostlyBatchBytes)
                 await node.Runtime.Network.GiveWayAsync();
+            else if (batch != SentAhead && batch.TrueForAll(static publication => publication.MayLinger))
+                batch = await LingerAsync();
             var takenCount = await WriteAsync(batch);
             lock (_waiting)
                 batch.ForEach(_ => _waiting.Dequeue());
             for (var i = 0; i < batch.Count; i++)
                 batch[i].EndPart(isTaken: i < takenCount);
         }
+    }
+
+    private async Task<List<Publication>> LingerAsync()
+    {
+        await node.PauseAsync(LingerMs);
+        return BatchAfter(0);
     }
 
     private List<Publication>? NextBatch()
