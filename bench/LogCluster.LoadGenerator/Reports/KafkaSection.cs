@@ -68,9 +68,12 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
         return (JarVersion($"{home}/libs/*", "kafka-clients") ?? "unknown", rows);
     }
 
-    /// <summary>Each broker starts once, because formatting and starting Kafka takes longer than most workloads.</summary>
+    /// <summary>Each broker is measured once, because formatting and starting Kafka takes longer than most workloads.</summary>
     private async Task<List<Row>> MeasureStartupAsync(string scripts)
     {
+        // The first measurement would include the compilation of the client.
+        await using (var warmUp = new LogClusterBroker(options.Own.Server, Port))
+            await FirstProduce.TimeAsync(warmUp.Launch, Port);
         await using var own = new LogClusterBroker(options.Own.Server, Port);
         var (ownMs, ownMegabytes) = await Suite.StartIdleAsync(own);
         await using var kafka = new KafkaBroker(scripts, KafkaPort);
