@@ -183,11 +183,11 @@ sim: ## Run the simulator with SEEDS=2000 seeds; SEED=7 replays one seed with it
 	@$(RUN) --project tests/LogCluster.Simulation.Runner -- $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
 fuzz: ## Fuzz the decoder and a real node with malformed and oversized Kafka, AMQP and RocketMQ input; SECONDS_TO_FUZZ=60
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --nodes 1 $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --costs all $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --protocol amqp $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --protocol rocketmq $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 5)) $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 5)) --nodes 1 $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 5)) --costs all $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 5)) --protocol amqp $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 5)) --protocol rocketmq $(ARGS)
 
 chaos: setup-test server ## Inject faults into three nodes under client load for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, BUG=NAME
 	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(BUG),LogCluster.BuggyNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
