@@ -4,7 +4,7 @@ services:
     image: ${RABBIT}
     hostname: my-rabbit
     ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
-    command: sh -c "rabbitmq-plugins enable --offline rabbitmq_consistent_hash_exchange rabbitmq_prometheus && rabbitmq-server"
+    command: sh -c "rabbitmq-plugins enable --offline rabbitmq_consistent_hash_exchange rabbitmq_prometheus rabbitmq_tracing && rabbitmq-server"
     healthcheck:
       test: rabbitmq-diagnostics -q ping
       interval: 2s
