@@ -145,6 +145,9 @@ public sealed partial class Connection : IDisposable
     /// <summary>The memory of the responses and pushed frames that are not sent yet.</summary>
     public long UnsentBytes => Volatile.Read(ref _unsentBytes);
 
+    /// <summary>Whether the next frame waits for response memory, and not for the peer to read. The value may be slightly stale.</summary>
+    public bool IsWaitingForResponseMemory => UnsentBytes > 0 && !_isSending && _responseBudget.IsExhausted;
+
     /// <summary>How long the current outgoing frame has made almost no progress. The value may be slightly stale.</summary>
     public TimeSpan SlowSendTime => _isSending && !_watch.IsReceiving ? _watch.Slow : TimeSpan.Zero;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Simulation.Amqp;
@@ -13,6 +14,23 @@ public sealed class AmqpMemoryTests
 
     private static readonly TimeSpan Moment = TimeSpan.FromSeconds(2);
     private static readonly string Large = new('x', 300_000);
+
+    [Fact]
+    public void A_close_is_confirmed_in_both_protocols_after_a_long_wait_for_response_memory() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var budget = broker.Node.Budgets!.ClientResponses;
+                budget.Charge(budget.LimitBytes);
+
+                Task[] closes = [client.CloseAsync(), channel.Client.CloseAsync()];
+                await broker.Delay(5 * Moment);
+
+                Assert.All(closes, close => Assert.False(close.IsCompleted));
+                budget.Release(budget.LimitBytes);
+                await Task.WhenAll(closes);
+            }
+        );
 
     [Fact]
     public void Large_deliveries_wait_for_memory_in_their_queue_while_small_ones_flow()

@@ -201,8 +201,7 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
         };
         await socket.ConsumeAsync(queue, prefetch: 10);
         await socket.UntilAsync(() => receivedCount >= 3);
-        // The response follows the acknowledgements. A close could time out while its confirmation waits for memory.
-        await socket.SelectConfirmsAsync();
+        await socket.CloseAsync();
     }
 
     /// <summary>Sends and pulls as a RocketMQ client, which repeats a request that a full pool has rejected.</summary>

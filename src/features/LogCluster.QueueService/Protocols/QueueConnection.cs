@@ -306,6 +306,10 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         if (Session.OutboundLimiter.IsInTheWay)
             Close(new(ReplyCode.ResourceError, "the client does not read its deliveries, and other clients need that memory"));
 
+        // A client that closes the connection waits for the last frames, which confirm its publishes and its close.
+        if (monotonicMs >= _disconnectAtMs && IsEnding && !HasFailed && Session.Connection.IsWaitingForResponseMemory)
+            _disconnectAtMs = monotonicMs + CloseTimeoutMs;
+
         // A blocked receive loop does not notice that its socket has closed.
         if (monotonicMs >= _disconnectAtMs || (_isBlocked && Session.Connection.IsAbandoned))
         {
