@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using Confluent.Kafka;
 
@@ -17,6 +18,9 @@ internal sealed class RunningApplication : IAsyncDisposable
     private readonly CancellationTokenSource _stopConsuming = new();
     private readonly Lock _lock = new();
     private readonly List<string> _errors = [];
+
+    /// <summary>The group membership events that may explain why records were read repeatedly.</summary>
+    private readonly ConcurrentQueue<string> _groupEvents = new();
 
     /// <summary>For each group, the offsets at which it has read each record.</summary>
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
@@ -94,7 +98,8 @@ internal sealed class RunningApplication : IAsyncDisposable
             ReconnectBackoffMaxMs = 200,
         };
         using var consumer = new ConsumerBuilder<Ignore, string>(config)
-            .SetLogHandler((_, _) => { })
+            .SetLogHandler((_, log) => OnConsumerLog(protocol, log))
+            .SetPartitionsLostHandler((_, _) => NoteGroupEvent(protocol, "lost its partitions"))
             .SetErrorHandler((_, error) => NoteFatal(error))
             .Build();
         consumer.Subscribe(MixedCluster.Topic);
@@ -113,6 +118,17 @@ internal sealed class RunningApplication : IAsyncDisposable
 
         consumer.Close();
     }
+
+    private void OnConsumerLog(GroupProtocol protocol, LogMessage log)
+    {
+        if (log.Facility is "COMMITFAIL" or "SESSTMOUT" or "MAXPOLL")
+            NoteGroupEvent(protocol, log.Message);
+    }
+
+    private void NoteGroupEvent(GroupProtocol protocol, string text) =>
+        _groupEvents.Enqueue(
+            $"{protocol} group, record {Sent}, nodes [{string.Join(", ", MixedNodes.Select(node => node.Program))}]: {text}"
+        );
 
     /// <summary>librdkafka reports every closed connection, but an application only needs the fatal errors.</summary>
     private void NoteFatal(Error error)
@@ -182,7 +198,8 @@ internal sealed class RunningApplication : IAsyncDisposable
             Assert.True(
                 repeated.Count == 0,
                 $"The {protocol} group read {repeated.Count} of {Sent} records repeatedly: {string.Join(", ", repeated.Take(10))}. "
-                    + $"The producer bumped its epoch for these errors: {_duplicates.EpochBumps}."
+                    + $"The producer bumped its epoch for these errors: {_duplicates.EpochBumps}.\n"
+                    + string.Join('\n', _groupEvents.TakeLast(20))
             );
         }
     }
