@@ -1,12 +1,13 @@
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Internal state is flushed before its acknowledgement if, and only if, it belongs to a durable topic.</summary>
+/// <summary>Internal state is flushed before its acknowledgement if, and only if, a durable topic may depend on it.</summary>
 public sealed class DurableStateTests : IDisposable
 {
     private readonly MessageBroker _node = new(("errors.deadletterqueue.auto.create.topics.enable", "true"));
@@ -37,6 +38,22 @@ public sealed class DurableStateTests : IDisposable
 
             Assert.All(flushed, paths => Assert.Equal(isFlushed, HasSegmentOf("__consumer_offsets", paths)));
         });
+    }
+
+    /// <summary>After a power failure, the coordinator must still reject the members that a later generation has replaced.</summary>
+    [Theory]
+    [InlineData("classic", "group", true)]
+    [InlineData("consumer", "group", true)]
+    [InlineData("streams", "group", true)]
+    [InlineData("classic", "async", false)]
+    public void A_group_generation_is_flushed_if_any_topic_is_durable(string type, string policy, bool isFlushed)
+    {
+        _node.Configure(ConfigResource.TopicType, "unrelated", ("flush.policy", policy));
+        _node.Create("t");
+        _node.Broker.Run(connection => connection.FindCoordinatorAsync("g"));
+        _node.Wait(2);
+
+        Assert.Equal(isFlushed, Flushes("__consumer_offsets", () => Assert.Equal(ErrorCode.None, Join(type))));
     }
 
     [Theory]
@@ -109,6 +126,35 @@ public sealed class DurableStateTests : IDisposable
 
     private static bool HasSegmentOf(string topic, List<string> paths) =>
         paths.Exists(path => path.Contains($"/{topic}-", StringComparison.Ordinal) && path.EndsWith(".log", StringComparison.Ordinal));
+
+    private ErrorCode Join(string type)
+    {
+        var consumer = new ConsumerGroupHeartbeatRequest
+        {
+            GroupId = "g",
+            MemberId = "m",
+            RebalanceTimeoutMs = 60_000,
+            SubscribedTopicNames = ["t"],
+            TopicPartitions = [],
+        };
+        var streams = new StreamsGroupHeartbeatRequest
+        {
+            GroupId = "g",
+            MemberId = "m",
+            ProcessId = "p",
+            RebalanceTimeoutMs = 60_000,
+            Topology = new() { Subtopologies = [new() { SubtopologyId = "0", SourceTopics = ["t"] }] },
+            ActiveTasks = [],
+            StandbyTasks = [],
+            WarmupTasks = [],
+        };
+        return type switch
+        {
+            "consumer" => _node.Call(consumer, version: 1).ErrorCode,
+            "streams" => _node.Call(streams, version: 1).ErrorCode,
+            _ => _node.Use(connection => connection.JoinAloneAsync("g")).ErrorCode,
+        };
+    }
 
     private Worker AcquireRecord(string policy)
     {

@@ -54,8 +54,8 @@ internal abstract record StateFlushFilter(DurableTopics Durable) : IFlushFilter
 }
 
 /// <summary>
-/// Selects the committed offsets of durable topics, and the initialization and deletion of share groups. Membership is not flushed, because
-/// members rejoin after a power failure.
+/// Selects the committed offsets of durable topics, group generations and member epochs, and the initialization and deletion of share
+/// groups.
 /// </summary>
 internal sealed record OffsetsFlushFilter(DurableTopics Durable) : StateFlushFilter(Durable)
 {
@@ -63,6 +63,8 @@ internal sealed record OffsetsFlushFilter(DurableTopics Durable) : StateFlushFil
         GroupRecordFrame.ReadKey(key, out _) switch
         {
             OffsetCommitKey offset => Durable.MayContain(offset.Topic),
+            // A group that lost this record would accept the commits of a member that it has replaced (KIP-447).
+            GroupMetadataKey or ConsumerGroupCurrentMemberAssignmentKey or StreamsGroupCurrentMemberAssignmentKey => !Durable.IsEmpty,
             // A share group that lost this record would initialize its partitions again, and skip their backlog.
             ShareGroupStatePartitionMetadataKey => true,
             ShareGroupMetadataKey => value.IsEmpty,
