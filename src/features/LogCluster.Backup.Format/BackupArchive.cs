@@ -31,9 +31,9 @@ public sealed class BackupArchive(BackupRepository repository, string id)
     internal string TopicsPrefix => $"{id}/topics/";
 
     /// <summary>Lists the restore points, oldest first.</summary>
-    public async Task<List<RestorePointName>> ListPointsAsync(bool isLong = false) =>
+    public async Task<List<RestorePointName>> ListPointsAsync() =>
         [
-            .. (await repository.ListAsync(PointsPrefix, isLong))
+            .. (await repository.ListAsync(PointsPrefix))
                 .Select(RestorePointName.Parse)
                 .OfType<RestorePointName>()
                 .OrderBy(name => (name.Round.Epoch, name.Round.Number)),

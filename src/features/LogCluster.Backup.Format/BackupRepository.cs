@@ -12,9 +12,6 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
     /// <summary>The timeout of one object store request, which transfers a few megabytes at most.</summary>
     public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>The timeout of a long listing, which needs one request per thousand names.</summary>
-    private static readonly TimeSpan ListTimeout = TimeSpan.FromMinutes(5);
-
     /// <summary>Lists the non-empty backups in this repository, each with its newest restore point.</summary>
     public async Task<List<(BackupArchive Archive, RestorePointName Newest)>> FindBackupsAsync()
     {
@@ -35,18 +32,24 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
     }
 
     /// <summary>Lists the names directly below a key prefix.</summary>
-    /// <param name="isLong">The listing may have hundreds of thousands of names.</param>
-    public async Task<List<string>> ListAsync(string prefix, bool isLong = false) =>
-        (await ListObjectsAsync(prefix, isLong)).ConvertAll(one => one.Name);
+    public async Task<List<string>> ListAsync(string prefix) => (await ListObjectsAsync(prefix)).ConvertAll(one => one.Name);
 
-    /// <summary>Lists the objects directly below a key prefix, as <see cref="ListAsync"/> does, including their sizes.</summary>
-    public async Task<List<ListedObject>> ListObjectsAsync(string prefix, bool isLong)
+    /// <summary>
+    /// Lists the objects directly below a key prefix, including their sizes. A listing may have hundreds of thousands of names, so the
+    /// timeout applies to each page.
+    /// </summary>
+    public async Task<List<ListedObject>> ListObjectsAsync(string prefix)
     {
         List<ListedObject> listed = [];
-        await CallAsync(
-            async deadline => listed = await store.ListAsync(address.KeyPrefix + prefix, deadline),
-            isLong ? ListTimeout : RequestTimeout
-        );
+        using var deadline = new CancellationTokenSource(RequestTimeout, time);
+        await CallAsync(deadline, async token =>
+        {
+            await foreach (var page in store.ListAsync(address.KeyPrefix + prefix, token))
+            {
+                listed.AddRange(page);
+                deadline.CancelAfter(RequestTimeout);
+            }
+        });
         return listed;
     }
 
@@ -98,9 +101,14 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
 
     internal InvalidDataException Damaged(string key) => new($"{address}/{key} is damaged");
 
-    private async Task CallAsync(Func<CancellationToken, Task> call, TimeSpan? limit = null)
+    private async Task CallAsync(Func<CancellationToken, Task> call)
     {
-        using var deadline = new CancellationTokenSource(limit ?? RequestTimeout, time);
+        using var deadline = new CancellationTokenSource(RequestTimeout, time);
+        await CallAsync(deadline, call);
+    }
+
+    private async Task CallAsync(CancellationTokenSource deadline, Func<CancellationToken, Task> call)
+    {
         using var stopping = stop.Register(deadline.Cancel);
         try
         {

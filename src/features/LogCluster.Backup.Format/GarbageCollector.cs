@@ -57,12 +57,12 @@ public sealed class GarbageCollector(BackupArchive archive)
     /// <param name="horizon">The first round to retain entirely; null to check for missing objects without deleting any.</param>
     public async Task SweepAsync(RoundId? horizon)
     {
-        foreach (var directory in await archive.Repository.ListAsync(archive.TopicsPrefix, isLong: true))
+        foreach (var directory in await archive.Repository.ListAsync(archive.TopicsPrefix))
         {
             if (!directory.EndsWith('/') || !Uuid.TryParse(directory[..^1], out var id))
                 continue;
             var marks = _topics.GetValueOrDefault(id) ?? new();
-            var listed = await archive.Repository.ListObjectsAsync(archive.TopicsPrefix + directory, isLong: true);
+            var listed = await archive.Repository.ListObjectsAsync(archive.TopicsPrefix + directory);
             var garbage = listed
                 .Select(one => one.Name)
                 .Where(name => marks.Unreadable.Count == 0 && !marks.Unseen.ContainsKey(HashOf(name)) && IsOld(name))

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using Amazon;
@@ -130,31 +131,25 @@ public sealed class S3Store(S3Address location) : IObjectStore
             cancellation
         );
 
-    public Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation) =>
-        RetrySilentAsync(
-            async (client, onProgress, attempt) =>
-            {
-                var listed = new List<ListedObject>();
-                var request = new ListObjectsV2Request
-                {
-                    BucketName = location.Bucket,
-                    Prefix = prefix,
-                    Delimiter = "/",
-                };
-                do
-                {
-                    var page = await client.ListObjectsV2Async(request, attempt);
-                    onProgress();
-                    listed.AddRange(
-                        (page.S3Objects ?? []).Select(one => new ListedObject(one.Key[prefix.Length..], one.Size ?? long.MaxValue))
-                    );
-                    listed.AddRange((page.CommonPrefixes ?? []).Select(key => new ListedObject(key[prefix.Length..], 0)));
-                    request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
-                } while (request.ContinuationToken is not null);
-                return listed;
-            },
-            cancellation
-        );
+    public async IAsyncEnumerable<List<ListedObject>> ListAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        var request = new ListObjectsV2Request
+        {
+            BucketName = location.Bucket,
+            Prefix = prefix,
+            Delimiter = "/",
+        };
+        do
+        {
+            var page = await RetrySilentAsync((client, _, attempt) => client.ListObjectsV2Async(request, attempt), cancellation);
+            yield return
+            [
+                .. (page.S3Objects ?? []).Select(one => new ListedObject(one.Key[prefix.Length..], one.Size ?? long.MaxValue)),
+                .. (page.CommonPrefixes ?? []).Select(key => new ListedObject(key[prefix.Length..], 0)),
+            ];
+            request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
+        } while (request.ContinuationToken is not null);
+    }
 
     public Task DeleteAsync(string key, CancellationToken cancellation) =>
         RetrySilentAsync(

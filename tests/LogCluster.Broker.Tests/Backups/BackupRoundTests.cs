@@ -4,6 +4,7 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -56,6 +57,38 @@ public sealed class BackupRoundTests
             await cluster.Delay(TimeSpan.FromSeconds(40));
             Assert.Equal(ValuesOf(0, 20), await cluster.ReadAsync());
         });
+    }
+
+    [Fact]
+    public void A_listing_that_hangs_delays_a_requested_restore_point_by_one_request_timeout()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(async () =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.BackUpAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            var (start, count) = (cluster.World.Now, 0);
+            cluster.Bucket.Faults = (key, _) =>
+                key.EndsWith("/topics/", StringComparison.Ordinal) && ++count == 1 ? BucketFault.Hangs : BucketFault.None;
+            await cluster.BackUpAsync();
+            Assert.InRange(cluster.World.Now - start, BackupRepository.RequestTimeout, 2 * BackupRepository.RequestTimeout);
+        });
+    }
+
+    [Fact]
+    public void A_listing_of_many_slow_pages_may_exceed_the_request_timeout()
+    {
+        const int Count = 10_000;
+        using var cluster = WithBackup(1);
+        using var store = cluster.Bucket.Open(cluster.Machine(1));
+        var repository = new BackupRepository(BucketAddress.Parse(Address, ""), store, cluster.Machine(1).Time, CancellationToken.None);
+        foreach (var number in Enumerable.Range(0, Count))
+            cluster.Bucket.Objects[$"backups/many/{number}"] = [];
+        cluster.Bucket.Faults = (_, _) => BucketFault.IsSlow;
+        var start = cluster.World.Now;
+        cluster.Run(async () => Assert.Equal(Count, (await repository.ListAsync("many/")).Count));
+        Assert.True(cluster.World.Now - start > 2 * BackupRepository.RequestTimeout);
     }
 
     [Fact]

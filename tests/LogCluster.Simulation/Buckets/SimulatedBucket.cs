@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.Simulation.Buckets;
@@ -6,6 +7,7 @@ namespace LogCluster.Simulation.Buckets;
 public sealed class SimulatedBucket(SimulatedWorld world)
 {
     private const int PartBytes = 700;
+    private const int NamesPerPage = 1_000;
 
     /// <summary>Longer than an election.</summary>
     private static readonly TimeSpan LongDelay = TimeSpan.FromSeconds(8);
@@ -89,7 +91,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
             return count;
         }
 
-        public async Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation)
+        public async IAsyncEnumerable<List<ListedObject>> ListAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellation)
         {
             var listed = new List<ListedObject>();
             var below =
@@ -100,7 +102,12 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                     ? new ListedObject(key[prefix.Length..], bucket.Objects[key].Length)
                     : new ListedObject(key[prefix.Length..(slash + 1)], 0);
             await CallAsync(prefix, isChange: false, () => listed.AddRange(below.Distinct()), cancellation);
-            return listed;
+            yield return [.. listed.Take(NamesPerPage)];
+            foreach (var page in listed.Skip(NamesPerPage).Chunk(NamesPerPage))
+            {
+                await CallAsync(prefix, isChange: false, () => { }, cancellation);
+                yield return [.. page];
+            }
         }
 
         public Task DeleteAsync(string key, CancellationToken cancellation) =>

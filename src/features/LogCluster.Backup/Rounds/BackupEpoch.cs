@@ -74,7 +74,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             await ChooseIdAsync();
         var (address, candidates) = (node.Address, CandidatesOf(node));
         var archive = new BackupArchive(node.Repositories.At(address), node.BackupId);
-        var names = await archive.ListPointsAsync(isLong: previous is null);
+        var names = await archive.ListPointsAsync();
         if (names is [] && writer.IsInitialized(address, archive))
             throw new IOException(
                 $"{address} has lost all restore points; mount its volume, or start over with logctl backup start {address}"
@@ -157,8 +157,8 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             return false;
         if (_roundCount < _nextListedRound)
             return true;
-        var names = await archive.ListPointsAsync(isLong: _nextListedRound > 0);
-        _nextListedRound = names.Count < NamesPerListing ? 0 : _roundCount + (names.Count / NamesPerListing);
+        var names = await archive.ListPointsAsync();
+        _nextListedRound = _roundCount + (names.Count / NamesPerListing);
         return names is not [.., var last] || last == _head.Name || last.Round.Epoch < number;
     }
 

@@ -188,7 +188,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Pass pass)
     {
         var (collector, newest) = (new GarbageCollector(epoch.Archive), retention.Newest);
-        var names = await epoch.Archive.ListPointsAsync(isLong: true);
+        var names = await epoch.Archive.ListPointsAsync();
         // After this check, any successor starts from the newest restore point or a later one, so it inherits only retained objects.
         await node.FetchImageAsync();
         if (!epoch.IsCurrent() || !names.Contains(newest.Name) || names[^1].Round.Epoch > epoch.Number)

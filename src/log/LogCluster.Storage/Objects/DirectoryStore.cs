@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using LogCluster.Core.Buffers;
 
 namespace LogCluster.Storage.Objects;
@@ -79,30 +80,16 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         }
     }
 
-    public async Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation)
+    public async IAsyncEnumerable<List<ListedObject>> ListAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellation)
     {
+        const int FilesPerPage = 1_000;
         using var call = _calls.Begin(prefix, cancellation);
-        return await call.RunAsync<List<ListedObject>>(() =>
-        {
-            var directory = Path.GetDirectoryName(PathOf(prefix + "any"))!;
-            if (!disk.DirectoryExists(directory))
-                return [];
-            var listed = disk.ListDirectories(directory).Select(name => new ListedObject(name + '/', 0)).ToList();
-            foreach (var name in disk.ListFiles(directory))
-            {
-                var path = Path.Combine(directory, name);
-                try
-                {
-                    listed.Add(new(name, disk.Stat(path).LengthBytes));
-                }
-                catch (IOException) when (!disk.FileExists(path))
-                {
-                    // Another broker has renamed or deleted the file since the listing.
-                }
-            }
-
-            return listed;
-        });
+        var directory = await call.RunAsync(() => Path.GetDirectoryName(PathOf(prefix + "any"))!);
+        if (!await call.RunAsync(() => disk.DirectoryExists(directory)))
+            yield break;
+        yield return await call.RunAsync(() => disk.ListDirectories(directory).Select(name => new ListedObject(name + '/', 0)).ToList());
+        foreach (var names in (await call.RunAsync(() => disk.ListFiles(directory))).Chunk(FilesPerPage))
+            yield return await call.RunAsync(() => DescribeFiles(directory, names));
     }
 
     public async Task DeleteAsync(string key, CancellationToken cancellation)
@@ -150,4 +137,23 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
     }
 
     public void Dispose() { }
+
+    private List<ListedObject> DescribeFiles(string directory, string[] names)
+    {
+        var listed = new List<ListedObject>();
+        foreach (var name in names)
+        {
+            var path = Path.Combine(directory, name);
+            try
+            {
+                listed.Add(new(name, disk.Stat(path).LengthBytes));
+            }
+            catch (IOException) when (!disk.FileExists(path))
+            {
+                // Another broker has renamed or deleted the file since the listing.
+            }
+        }
+
+        return listed;
+    }
 }

@@ -19,9 +19,9 @@ public interface IObjectStore : IDisposable
 
     /// <summary>
     /// Lists the objects directly below a prefix, in any order. The prefix must be empty or end with a slash. Directory names end with a
-    /// slash.
+    /// slash. The result arrives in pages, so that a caller can limit the time per page instead of the time of the whole listing.
     /// </summary>
-    Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation);
+    IAsyncEnumerable<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation);
 
     /// <summary>Deletes an object, if it exists.</summary>
     Task DeleteAsync(string key, CancellationToken cancellation);

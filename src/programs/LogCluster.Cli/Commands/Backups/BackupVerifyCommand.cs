@@ -36,7 +36,7 @@ internal static class BackupVerifyCommand
             using var store = Open(address);
             var archive = await FindAsync(new(address, store, TimeProvider.System, context.Cancellation), context.Get(options.Backup));
             var faults = new List<string>();
-            var names = RestorePointName.AtOrBefore(await archive.ListPointsAsync(isLong: true), atMs);
+            var names = RestorePointName.AtOrBefore(await archive.ListPointsAsync(), atMs);
             var stored = await archive.ReadFirstAsync(names, faults)
                 ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no restore point that old")}.");
             if (stored.FormatFault is { } unsupported)
