@@ -5,7 +5,9 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
 namespace LogCluster.Broker.Tests.Standbys;
@@ -206,6 +208,39 @@ public sealed class PromotionTests
                 await east.ExecuteAsync(new() { Command = StandbyCommand.Unfence });
                 await west.FillAsync(0, 3);
                 await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
+            }
+        );
+
+    [Fact]
+    public void Quorum_recoveries_of_the_former_primary_do_not_reverse_the_direction_of_a_failback() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                var (primary, former) = (west, east);
+                foreach (var first in new[] { 0, 3 })
+                {
+                    await primary.AwaitPromotionAsync(await primary.ExecuteAsync(new() { Command = StandbyCommand.Switchover }));
+                    await former.ExecuteAsync(new() { Command = StandbyCommand.Unfence });
+                    await primary.FillAsync(first, first + 3);
+                    await former.FillAsync(first, first + 1);
+                    while (EpochOf(former) <= EpochOf(primary))
+                        await RecoverQuorumAsync(former);
+
+                    await primary.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(former) }, "seems to be the primary");
+                    await former.FollowAsync(primary);
+                    (primary, former) = (former, primary);
+                }
+
+                static int EpochOf(TestCluster cluster) => cluster.Image.Topics[Name].Partitions[0].LeaderEpoch.Value;
+
+                static async Task RecoverQuorumAsync(TestCluster cluster)
+                {
+                    await cluster.End(1);
+                    StoppedMetadataLog.Append(cluster.Machine(1), MetadataImageRecords.AfterMetadataLoss(cluster.Image));
+                    await cluster.Begin(1);
+                }
             }
         );
 

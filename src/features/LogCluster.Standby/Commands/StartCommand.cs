@@ -189,11 +189,10 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var planner = new RejoinPlanner(node, source.Client, point);
         foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
             _report.Topics.AddRange((await some.Select(planner.PlanAsync).InOrderAsync()).Select(plan => Describe(plan, point, _report)));
-        // Each promotion raises the leader epochs above those of its source.
         var isNewer = adopted.Exists(topic =>
             point.Find(topic.Name) is { } saved
             && RejoinPlanner.AreRelated(topic, saved, node.Image)
-            && topic.Partitions[0].LeaderEpoch.Value > saved.Partitions[0].LeaderEpoch
+            && TopicCopy.Of(topic.Name, node.Image)?.Timeline > saved.Timeline
         );
         var mayDiscard = request.Force || state is { Role: StandbyRole.Fenced } or { Promotion.IsForced: true };
         if (isNewer && !mayDiscard && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0))

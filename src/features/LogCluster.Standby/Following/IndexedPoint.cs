@@ -63,7 +63,7 @@ internal sealed class IndexedPoint(SyncPoint sync)
         _defaults ??= ClusterPlanner.FindTopicDefaults(Selection, new(config, TopicConfigs.NoOverrides));
         IEnumerable<ConfigRecord> all =
         [
-            resource.ToRecord(StandbyKeys.Copy, $"{new TopicCopy(sync.Generation, topic.Id, CopyPhase.Following)}"),
+            resource.ToRecord(StandbyKeys.Copy, $"{new TopicCopy(sync.Generation, topic.Id, topic.Timeline + 1, CopyPhase.Following)}"),
             .. RestoredRecords.SettingsOf(resource, image).Where(IsLocal),
             .. saved.Concat(_defaults.Select(one => resource.ToRecord(one.Name, one.Value))).Where(one => !IsLocal(one)).Select(Translate),
         ];

@@ -110,7 +110,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
         // The phase comes first, because a truncated log no longer shows why it must be replaced.
         var next = plan.FullCopyReason is null && phase != CopyPhase.Replacing ? CopyPhase.Truncating : CopyPhase.Replacing;
         if (next != phase)
-            await ChangesOf(image).MoveAsync(topic.Name, next, sourceId: saved.Id);
+            await ChangesOf(image).MoveAsync(topic.Name, next, source: saved);
         image = node.Image;
         if (next == CopyPhase.Truncating)
         {

@@ -34,7 +34,8 @@ internal sealed class SourceService(StandbyContext node)
         new SavedMetadata(node.Backup).AddPlainTo(point, image);
         foreach (var topic in point.Topics)
         {
-            topic.PeerId = TopicCopy.Of(topic.Name, image)?.SourceId ?? Uuid.Zero;
+            if (TopicCopy.Of(topic.Name, image) is { } copy)
+                (topic.PeerId, topic.Timeline) = (copy.SourceId, copy.Timeline);
             topic.Partitions.ForEach(saved => saved.LeaderEpoch = image.Topics[topic.Name].Partitions[saved.Index].LeaderEpoch.Value);
         }
 

@@ -33,10 +33,12 @@ internal sealed class TopicChanges(StandbyContext node, StandbyState state, Meta
     }
 
     /// <summary>Moves a topic to a phase.</summary>
-    /// <param name="sourceId">The source topic; null leaves it unchanged.</param>
-    public async Task MoveAsync(string topic, CopyPhase phase, string detail = "", Uuid? sourceId = null)
+    /// <param name="source">The source topic; null leaves it unchanged.</param>
+    public async Task MoveAsync(string topic, CopyPhase phase, string detail = "", SavedTopic? source = null)
     {
-        var copy = new TopicCopy(state.Generation, sourceId ?? TopicCopy.Of(topic, image)?.SourceId ?? Uuid.Zero, phase, detail);
+        var known = TopicCopy.Of(topic, image);
+        var (sourceId, timeline) = source is null ? (known?.SourceId ?? Uuid.Zero, known?.Timeline ?? 0) : (source.Id, source.Timeline + 1);
+        var copy = new TopicCopy(state.Generation, sourceId, timeline, phase, detail);
         await SetAsync(topic, StandbyKeys.Copy, $"{copy}");
         if (phase == CopyPhase.Blocked)
             node.Log.LogStandbyTopicBlocked(topic, detail);

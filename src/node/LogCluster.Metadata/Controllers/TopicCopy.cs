@@ -1,3 +1,4 @@
+using System.Globalization;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 
@@ -8,16 +9,21 @@ namespace LogCluster.Metadata.Controllers;
 /// common history that a failback requires. Immutable.
 /// </summary>
 /// <param name="Generation">The period of following in which the phase was set.</param>
+/// <param name="Timeline">
+/// One more than the timeline of the source topic, which is 0 if that was never a copy. Of two related topics, the one with the higher
+/// timeline has followed the other more recently. Leader epochs cannot show this, because a quorum recovery raises them too.
+/// </param>
 /// <param name="Detail">The reason why the topic is blocked, or the time of its deletion in milliseconds since 1970.</param>
-public sealed record TopicCopy(Uuid Generation, Uuid SourceId, CopyPhase Phase, string Detail = "")
+public sealed record TopicCopy(Uuid Generation, Uuid SourceId, int Timeline, CopyPhase Phase, string Detail = "")
 {
     /// <summary>Reads the setting of a topic, from any generation; null if the topic was never a copy.</summary>
     public static TopicCopy? Of(string topic, MetadataImage image) =>
-        TextOf(topic, image).Split('/', 4) is [var generation, var source, var phase, var detail]
+        TextOf(topic, image).Split('/', 5) is [var generation, var source, var timeline, var phase, var detail]
         && Uuid.TryParse(generation, out var generationId)
         && Uuid.TryParse(source, out var sourceId)
+        && int.TryParse(timeline, CultureInfo.InvariantCulture, out var number)
         && Enum.TryParse<CopyPhase>(phase, out var known)
-            ? new(generationId, sourceId, known, detail)
+            ? new(generationId, sourceId, number, known, detail)
             : null;
 
     /// <summary>Reads the setting of the current generation; null for a former primary's topic that a failback has not changed.</summary>
@@ -34,7 +40,7 @@ public sealed record TopicCopy(Uuid Generation, Uuid SourceId, CopyPhase Phase, 
     public static Uuid LocalQueueIdOf(Uuid sourceId, Uuid generation) =>
         new(sourceId.High ^ generation.High, sourceId.Low ^ generation.Low);
 
-    public override string ToString() => $"{Generation}/{SourceId}/{Phase}/{Detail}";
+    public override string ToString() => $"{Generation}/{SourceId}/{Timeline}/{Phase}/{Detail}";
 }
 
 /// <summary>
