@@ -22,6 +22,7 @@ namespace LogCluster.Interop.Nodes;
 internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDisposable
 {
     private const string Host = "127.0.0.1";
+    private const string Fanout = "amq.fanout";
     private const int QueueCount = 8;
     private const int PartitionCount = 200;
 
@@ -63,6 +64,7 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
         {
             await socket.DeclareAsync($"work-{number}", "classic");
             await socket.DeclareAsync($"unread-{number}", "classic");
+            await socket.BindAsync($"unread-{number}", Fanout, key: "");
             await PublishAsync(socket, $"unread-{number}", count: 3);
             await socket.DeclareAsync($"temporary-{number}", type: null);
             await PublishAsync(socket, $"temporary-{number}", count: 80, bodyBytes: 100_000);
@@ -98,6 +100,8 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
                 EachAsync(QueueCount, partition => ProduceAsync(ports.PeerGateway, "led", partition)),
                 EachAsync(QueueCount, partition => ProduceAsync(ports.PeerKafka, "followed", partition)),
                 EachAsync(QueueCount, partition => ProduceAsync(ports.Kafka, "exchange", partition)),
+                // Separate publishes reach their queues one by one, but all queues copy this message at once.
+                PublishAsync(_owner!, queue: "", count: 1, exchange: Fanout),
                 EachAsync(QueueCount, _ => SendAndPullAsync()),
                 EachAsync(QueueCount, number => workers[number]())
             );
@@ -145,9 +149,9 @@ internal sealed class MemoryPressure(PressurePorts ports, HttpClient http) : IDi
 
     private static byte[] Pull() => Remoting(11, "consumerGroup=pullers topic=compressed queueOffset=0 maxMsgNums=1 sysFlag=4", []);
 
-    private static async Task PublishAsync(AmqpSocket socket, string queue, int count, int bodyBytes = MessageBytes)
+    private static async Task PublishAsync(AmqpSocket socket, string queue, int count, int bodyBytes = MessageBytes, string exchange = "")
     {
-        var message = AmqpSocket.Template(queue, bodyBytes);
+        var message = AmqpSocket.Template(queue, bodyBytes, exchange);
         for (var number = 0; number < count; number++)
             socket.Publish(message, number);
         await socket.UntilAsync(() => socket.ConfirmedCount == socket.PublishedCount);
