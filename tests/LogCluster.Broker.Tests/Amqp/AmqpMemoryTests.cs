@@ -32,6 +32,30 @@ public sealed class AmqpMemoryTests
             }
         );
 
+    /// <summary>Memory returns just before a multiple of the close timeout, and the socket then accepts the frames slowly.</summary>
+    [Theory]
+    [InlineData(2.8)]
+    [InlineData(5.8)]
+    [InlineData(200)]
+    public void The_close_timeout_starts_when_the_last_frames_have_memory(double waitSeconds) =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var channel = await broker.OpenAmqpAsync(new(HeartbeatSeconds: 2));
+                var budget = broker.Node.Budgets!.ClientResponses;
+                budget.Charge(budget.LimitBytes);
+                Task[] closes = [client.CloseAsync(), channel.Client.CloseAsync()];
+                await broker.Delay(TimeSpan.FromSeconds(waitSeconds));
+
+                var writable = Task.Delay(TimeSpan.FromSeconds(1), broker.Machine.Time);
+                broker.World.Links.Backpressure = _ => writable;
+                budget.Release(budget.LimitBytes);
+
+                await Task.WhenAll(closes);
+                Assert.DoesNotContain(broker.Log, line => $"{line}".Contains("missed heartbeats", StringComparison.Ordinal));
+            }
+        );
+
     [Fact]
     public void Large_deliveries_wait_for_memory_in_their_queue_while_small_ones_flow()
     {

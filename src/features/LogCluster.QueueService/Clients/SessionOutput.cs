@@ -25,7 +25,9 @@ internal sealed class SessionOutput(ClientSession session)
     private readonly List<SpillableOutput> _large = [];
     private WireWriter? _buffer;
     private int _sendCount;
-    private bool _isShut;
+
+    /// <summary>Whether the last frame has been written.</summary>
+    public bool IsShut { get; private set; }
 
     public WireWriter Buffer => _buffer ??= new(4_096);
 
@@ -47,7 +49,7 @@ internal sealed class SessionOutput(ClientSession session)
     /// </summary>
     public void Flush()
     {
-        if (_sendCount == 0 || _isShut || _buffer?.MemoryBytes >= GatheredBytesMax)
+        if (_sendCount == 0 || IsShut || _buffer?.MemoryBytes >= GatheredBytesMax)
             _ = SendAsync();
         foreach (var output in _large)
         {
@@ -61,14 +63,14 @@ internal sealed class SessionOutput(ClientSession session)
     public void Shut()
     {
         _ = SendAsync();
-        _isShut = true;
+        IsShut = true;
     }
 
     private async Task SendAsync()
     {
         var frames = _buffer;
         _buffer = null;
-        if (frames is null || _isShut)
+        if (frames is null || IsShut)
         {
             frames?.Dispose();
             return;

@@ -307,7 +307,9 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
             Close(new(ReplyCode.ResourceError, "the client does not read its deliveries, and other clients need that memory"));
 
         // A client that closes the connection waits for the last frames, which confirm its publishes and its close.
-        if (monotonicMs >= _disconnectAtMs && IsEnding && !HasFailed && Session.Connection.IsWaitingForResponseMemory)
+        // The close timeout therefore starts only when those frames have memory.
+        var isConfirmingClose = Session.Output.IsShut && !HasFailed;
+        if (isConfirmingClose && Session.Connection.IsWaitingForResponseMemory)
             _disconnectAtMs = monotonicMs + CloseTimeoutMs;
 
         // A blocked receive loop does not notice that its socket has closed.
@@ -317,7 +319,8 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
             return;
         }
 
-        var checkAtMs = stuckSinceMs == long.MaxValue && ContentDueMs == long.MaxValue ? long.MaxValue : monotonicMs + CheckIntervalMs;
+        var needsChecks = isConfirmingClose || stuckSinceMs != long.MaxValue || ContentDueMs != long.MaxValue;
+        var checkAtMs = needsChecks ? monotonicMs + CheckIntervalMs : long.MaxValue;
         if (stuckSinceMs != long.MaxValue && stuckSinceMs + BlockedAfterMs > monotonicMs)
             checkAtMs = Math.Min(checkAtMs, stuckSinceMs + BlockedAfterMs);
         WakeBy(Math.Min(checkAtMs, Math.Min(_heartbeatAtMs, _disconnectAtMs)));
@@ -379,6 +382,8 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     {
         WriteClose(reason);
         Session.Output.Shut();
+        // Clients may stop their heartbeats after a close, so only the close timeout applies.
+        _heartbeatAtMs = long.MaxValue;
         _disconnectAtMs = Math.Min(_disconnectAtMs, MonotonicMs + CloseTimeoutMs);
     }
 }
