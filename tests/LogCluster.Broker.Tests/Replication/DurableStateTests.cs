@@ -1,3 +1,4 @@
+using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
@@ -54,6 +55,31 @@ public sealed class DurableStateTests : IDisposable
         _node.Wait(2);
 
         Assert.Equal(isFlushed, Flushes("__consumer_offsets", () => Assert.Equal(ErrorCode.None, Join(type))));
+    }
+
+    /// <summary>With AMQP, the coordinator logs already have flush filters before any topic is durable.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_first_durable_topic_flushes_earlier_generations_and_producer_epochs(bool usesAmqp)
+    {
+        using var broker = AmqpNodes.One();
+        broker.Run(async connection =>
+        {
+            if (usesAmqp)
+                await broker.OpenAmqpAsync();
+            await connection.FindCoordinatorAsync("g");
+            await broker.Delay(TimeSpan.FromSeconds(2));
+            await connection.JoinAloneAsync("g");
+            await connection.InitAsync("x");
+            List<string> paths = [];
+            broker.Machine.Disk.Faults.Flushing = paths.Add;
+
+            await connection.CreateTopicAsync("t", 1, ("flush.policy", "group"));
+            await broker.Delay(TimeSpan.FromSeconds(1));
+
+            Assert.All(["__consumer_offsets", "__transaction_state"], topic => Assert.True(HasSegmentOf(topic, paths), topic));
+        });
     }
 
     [Theory]

@@ -103,7 +103,7 @@ public sealed class PartitionLog : IDisposable
                 if (joins)
                     Journal.Join();
                 if (startsFiltering)
-                    Journal.RequireFlush(RecoveryPoint);
+                    Journal.FlushSkipped();
                 _local.Files.Epochs.IsDurable = value.IsTiered;
                 if (!value.IsTiered)
                     Retention.ForgetRemotePart();

@@ -3,6 +3,7 @@ using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
 using LogCluster.Coordinators.Durability;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Replication.InSync;
@@ -200,6 +201,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     private void ApplyAll(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         var before = (Durable.NeedsFilters, _image.HasSchemaRegistry);
+        var hadDurableTopics = !Durable.IsEmpty;
         _image = image;
         foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
             _preferredDirectories.Remove(gone);
@@ -213,6 +215,18 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             affected = image.Topics.Values;
         foreach (var topic in affected)
             ApplyTopic(topic);
+        if (!hadDurableTopics && !Durable.IsEmpty)
+            FlushEarlierEpochs();
+    }
+
+    /// <summary>Flushes the group generations and producer epochs that were written before the first durable topic existed.</summary>
+    private void FlushEarlierEpochs()
+    {
+        foreach (var topic in new[] { SystemTopic.Offsets, SystemTopic.Transactions })
+        {
+            foreach (var index in _image.FindTopic(topic.Name)?.Partitions.Keys ?? [])
+                Find(topic.Name, index)?.Log.Journal.FlushSkipped();
+        }
     }
 
     private void ApplyTopic(TopicImage topic)

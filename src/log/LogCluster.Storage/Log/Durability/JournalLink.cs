@@ -67,6 +67,19 @@ public sealed class JournalLink : IJournaledLog
             siblings.Key?.Announce(siblings);
     }
 
+    /// <summary>
+    /// Schedules a flush of all earlier records, if the log has a <see cref="LogConfig.FlushFilter"/>. Call it when the filter starts to
+    /// select records that it has skipped so far.
+    /// </summary>
+    public void FlushSkipped()
+    {
+        lock (_log.Sync)
+        {
+            if (_log.Config.FlushFilter is not null)
+                RequireFlush(Owner.RecoveryPoint);
+        }
+    }
+
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
     bool IJournaledLog.TryFlush()
@@ -100,8 +113,8 @@ public sealed class JournalLink : IJournaledLog
             _tail = hasEntries ? new JournaledTail(journal, this, _log.Files.Unflushed) : null;
             if (_log.Config.FlushesInGroups)
                 Join();
-            else if (_log.Config.FlushFilter is not null)
-                RequireFlush(Owner.RecoveryPoint);
+            else
+                FlushSkipped();
         }
     }
 
@@ -131,7 +144,7 @@ public sealed class JournalLink : IJournaledLog
     /// <summary>
     /// Schedules a flush, and withholds acknowledgements from this offset on until the flush completes. Requires the log's lock.
     /// </summary>
-    internal void RequireFlush(long from)
+    private void RequireFlush(long from)
     {
         if (Track() is { } tail && from < _log.View.LogEndOffset)
             tail.Bypass(from, _log.View.LogEndOffset);
