@@ -11,8 +11,7 @@ public sealed class MinioProcess : IAsyncDisposable
 {
     public const string KeyId = "key-of-tests";
     public const string Secret = "secret-of-tests";
-
-    private const string Bucket = "segments";
+    public const string Bucket = "segments";
 
     private static readonly string? Executable = Executables.Installed("minio", "minio-server");
 
