@@ -212,6 +212,61 @@ public sealed class PromotionTests
         );
 
     [Fact]
+    public void A_failback_in_the_wrong_direction_is_rejected_before_the_first_write() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                await west.PromoteAsync();
+                await east.ExecuteAsync(new() { Command = StandbyCommand.Unfence });
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
+
+                await west.ExecuteAsync(new() { Command = StandbyCommand.Fence });
+                await west.FollowAsync(east);
+            }
+        );
+
+    [Fact]
+    public void The_fence_of_one_topic_does_not_allow_a_wrong_failback_of_another() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await (await east.ConnectAsync(1)).CreateTopicAsync("other", 1);
+                await west.FollowAsync(east);
+                await west.PromoteAsync();
+                await east.FollowAsync(west, new() { Include = ["other"] });
+                await east.PromoteAsync();
+                await west.FillAsync(0, 3);
+
+                await west.ExpectRejectionAsync(
+                    new() { Source = StandbyOperations.AddressOf(east), Include = ["*"] },
+                    $"seems to be the primary for {Name};"
+                );
+            }
+        );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_forced_failover_is_no_drill_if_the_source_was_down_or_is_fenced(bool wasDown) =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await west.FollowAsync(east);
+                if (wasDown)
+                    await east.End(1);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await (wasDown ? east.Begin(1) : east.ExecuteAsync(new() { Command = StandbyCommand.Fence }));
+                await west.FillAsync(0, 3);
+
+                await west.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(east) }, "seems to be the primary");
+            }
+        );
+
+    [Fact]
     public void Quorum_recoveries_of_the_former_primary_do_not_reverse_the_direction_of_a_failback() =>
         ClusterPair.Run(
             async (east, west) =>

@@ -62,7 +62,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         if (request.OffsetGap is < 0 or > OffsetGapMax)
             throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGapMax}");
         using var client = new SourceClient(node, state);
-        if (!request.Force && await new SourceCluster(node, client).IsWritableAsync())
+        var isSourceWritable = await new SourceCluster(node, client).IsWritableAsync();
+        if (isSourceWritable && !request.Force)
             throw new InvalidDataException(
                 "the source still responds, so both clusters would accept writes; use logctl standby switchover, or add --force"
             );
@@ -77,7 +78,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         next.Promotion = new()
         {
             RequestId = request.RequestId,
-            IsForced = request.Force,
+            MayBeDrill = isSourceWritable,
             OffsetGap = request.OffsetGap,
             Problems = Promotion.Extend([], Promotion.Explain(blocked)),
         };

@@ -54,6 +54,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         Next.Brokers = client.Advertised;
         var adopted = node.SelectedBy(Next).FindAll(topic => !node.Image.IsStandbyCopy(topic.Name));
         CheckTopics(point, adopted);
+        await CheckDirectionAsync(source, point, adopted);
         await PlanAsync(source, point, adopted);
         CheckSetup(point);
         var firstProducerId = state.IsFollowing()
@@ -176,6 +177,27 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             _report.Notes.Add("Warning: the source has no topic that the patterns select and that its user may describe.");
     }
 
+    /// <summary>
+    /// Rejects a failback in the wrong direction. A plan without discarded records is no exception, because clients can write to an
+    /// unfenced topic until the role changes.
+    /// </summary>
+    private async Task CheckDirectionAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
+    {
+        var image = node.Image;
+        var newer = adopted.FindAll(topic =>
+            !image.IsFenced(topic.Name)
+            && point.Find(topic.Name) is { } saved
+            && RejoinPlanner.AreRelated(topic, saved, image)
+            && TopicCopy.Of(topic.Name, image)?.Timeline > saved.Timeline
+        );
+        if (newer is [] || request.Force || (state is { Promotion.MayBeDrill: true } && await source.IsWritableAsync()))
+            return;
+        throw new InvalidDataException(
+            $"this cluster was promoted, so it seems to be the primary for {Excerpt.OfNames(newer.ConvertAll(topic => topic.Name))}; "
+                + "run the command in the other cluster, or add --force to discard the newer records"
+        );
+    }
+
     private void CheckSetup(IndexedPoint point)
     {
         var checks = new SetupChecks(node, Next, point);
@@ -189,17 +211,6 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var planner = new RejoinPlanner(node, source.Client, point);
         foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
             _report.Topics.AddRange((await some.Select(planner.PlanAsync).InOrderAsync()).Select(plan => Describe(plan, point, _report)));
-        var isNewer = adopted.Exists(topic =>
-            point.Find(topic.Name) is { } saved
-            && RejoinPlanner.AreRelated(topic, saved, node.Image)
-            && TopicCopy.Of(topic.Name, node.Image)?.Timeline > saved.Timeline
-        );
-        var mayDiscard = request.Force || state is { Role: StandbyRole.Fenced } or { Promotion.IsForced: true };
-        if (isNewer && !mayDiscard && _report.Topics.Exists(topic => topic.DiscardedOffsets > 0))
-            throw new InvalidDataException(
-                "this cluster was promoted and has newer records, so it seems to be the primary; run the command in the other cluster, "
-                    + "or add --force to discard them"
-            );
         _report.Topics.AddRange(
             point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))
         );
