@@ -1,5 +1,6 @@
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
+using LogCluster.Storage.Objects;
 
 namespace LogCluster.Storage.Tests.Disk;
 
@@ -58,6 +59,20 @@ public abstract class DiskContractTests(IDisk disk, string root)
         Disk.CreateDirectory(PathOf("taken"));
         var refused = Assert.ThrowsAny<IOException>(() => Disk.Open(PathOf("taken"), DiskOpen.OpenOrCreate));
         Assert.Contains(PathOf("taken"), refused.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_directory_store_lists_files_and_directories_in_pages()
+    {
+        Disk.CreateDirectory(PathOf("topic/sub"));
+        var files = Enumerable.Range(0, 1_100).Select(number => new ListedObject($".pack-{number:D4}", 0)).ToList();
+        files.ForEach(file => Disk.Open(PathOf($"topic/{file.Name}"), DiskOpen.CreateNew).Dispose());
+        using var store = new DirectoryStore(Disk, Root);
+
+        var pages = await store.ListAsync("topic/", CancellationToken.None).ToListAsync();
+
+        Assert.Equal([1_000, 101], pages.Select(page => page.Count));
+        Assert.Equal([.. files, new("sub/", 0)], pages.SelectMany(page => page).OrderBy(one => one.Name, StringComparer.Ordinal));
     }
 
     [Fact]

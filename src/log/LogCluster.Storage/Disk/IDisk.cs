@@ -28,6 +28,13 @@ public interface IDisk
     /// <summary>Returns the names of a directory's subdirectories, without paths, in ordinal order.</summary>
     IReadOnlyList<string> ListDirectories(string directory);
 
+    /// <summary>
+    /// Enumerates the names in a directory, in any order. The names of subdirectories end with a slash. The real disk reads the directory
+    /// incrementally, so each step is short even if the directory is huge.
+    /// </summary>
+    IEnumerable<string> EnumerateNames(string directory) =>
+        [.. ListDirectories(directory).Select(name => name + '/'), .. ListFiles(directory)];
+
     bool FileExists(string path);
 
     /// <summary>Returns a file's length and modification time. Throws <see cref="FileNotFoundException"/> if it does not exist.</summary>

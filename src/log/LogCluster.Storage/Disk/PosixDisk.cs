@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.IO.Enumeration;
 using System.Runtime.ExceptionServices;
 using System.Security;
 using LogCluster.Core.Waiting;
@@ -44,6 +45,16 @@ public sealed class PosixDisk : IDisk
 
     public IReadOnlyList<string> ListDirectories(string directory) =>
         Sorted(Do("list", directory, () => Directory.GetDirectories(directory)));
+
+    public IEnumerable<string> EnumerateNames(string directory)
+    {
+        var options = new EnumerationOptions { AttributesToSkip = FileAttributes.None, IgnoreInaccessible = false };
+        using var names = Do("list", directory, () => new FileSystemEnumerable<string>(directory, NameOf, options).GetEnumerator());
+        while (Do("list", directory, names.MoveNext))
+            yield return names.Current;
+
+        static string NameOf(ref FileSystemEntry entry) => entry.IsDirectory ? $"{entry.FileName}/" : entry.FileName.ToString();
+    }
 
     private static string[] Sorted(string[] paths)
     {

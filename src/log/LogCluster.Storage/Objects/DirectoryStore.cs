@@ -82,14 +82,14 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
 
     public async IAsyncEnumerable<List<ListedObject>> ListAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        const int FilesPerPage = 1_000;
+        const int NamesPerPage = 1_000;
         using var call = _calls.Begin(prefix, cancellation);
         var directory = await call.RunAsync(() => Path.GetDirectoryName(PathOf(prefix + "any"))!);
         if (!await call.RunAsync(() => disk.DirectoryExists(directory)))
             yield break;
-        yield return await call.RunAsync(() => disk.ListDirectories(directory).Select(name => new ListedObject(name + '/', 0)).ToList());
-        foreach (var names in (await call.RunAsync(() => disk.ListFiles(directory))).Chunk(FilesPerPage))
-            yield return await call.RunAsync(() => DescribeFiles(directory, names));
+        var pages = await call.RunAsync(() => call.Own(disk.EnumerateNames(directory).Chunk(NamesPerPage).GetEnumerator()));
+        while (await call.RunAsync(() => pages.MoveNext() ? Describe(directory, pages.Current) : null) is { } page)
+            yield return page;
     }
 
     public async Task DeleteAsync(string key, CancellationToken cancellation)
@@ -138,7 +138,7 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
 
     public void Dispose() { }
 
-    private List<ListedObject> DescribeFiles(string directory, string[] names)
+    private List<ListedObject> Describe(string directory, string[] names)
     {
         var listed = new List<ListedObject>();
         foreach (var name in names)
@@ -146,7 +146,7 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
             var path = Path.Combine(directory, name);
             try
             {
-                listed.Add(new(name, disk.Stat(path).LengthBytes));
+                listed.Add(new(name, name.EndsWith('/') ? 0 : disk.Stat(path).LengthBytes));
             }
             catch (IOException) when (!disk.FileExists(path))
             {
