@@ -142,6 +142,11 @@ public sealed class S3Store(S3Address location) : IObjectStore
         do
         {
             var page = await RetrySilentAsync((client, _, attempt) => client.ListObjectsV2Async(request, attempt), cancellation);
+            if (
+                page.IsTruncated == true
+                && (page.NextContinuationToken is null or "" || page.NextContinuationToken == request.ContinuationToken)
+            )
+                throw new IOException($"{location} has truncated a listing without a new continuation token");
             yield return
             [
                 .. (page.S3Objects ?? []).Select(one => new ListedObject(one.Key[prefix.Length..], one.Size ?? long.MaxValue)),
