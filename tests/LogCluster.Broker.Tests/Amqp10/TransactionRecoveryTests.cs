@@ -167,10 +167,15 @@ public sealed class TransactionRecoveryTests
         });
     }
 
+    /// <summary>Without the pause, only some restore points split a transaction, so the test takes one at several moments.</summary>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Only_the_commit_pause_keeps_concurrent_transactions_whole_in_a_backup(bool pauses)
+    public void Only_the_commit_pause_keeps_concurrent_transactions_whole_in_a_backup(bool pauses) =>
+        Assert.Equal(pauses, Array.TrueForAll([370, 350, 330], waitingCount => RestoresWholeTransactions(pauses, waitingCount)));
+
+    /// <summary>Requests a restore point when concurrent transfers have left this many of 400 orders, and restores it.</summary>
+    private static bool RestoresWholeTransactions(bool pauses, int waitingCount)
     {
         using var source = BackedUpCluster.WithBackup(3);
         source.RestartWith(new() { PausesCommits = pauses });
@@ -184,19 +189,21 @@ public sealed class TransactionRecoveryTests
                 .Range(0, 9)
                 .Select(async id => await TransferAsync(await source.OpenAmqp10Async((id % 3) + 1), count: 40))
                 .ToList();
-            while (await channel.CountAsync("in") > 370)
+            while (await channel.CountAsync("in") > waitingCount)
                 await source.Delay(TimeSpan.FromMilliseconds(5));
             await source.BackUpAsync();
             Assert.All(await Task.WhenAll(tellers), Assert.Null);
         });
         using var target = source.Successor(1);
+        var isWhole = false;
         target.RunAmqp(1, async channel =>
         {
             await target.RestoreAsync(BackedUpCluster.Everything());
             var (waiting, booked) = (await channel.DrainAsync("in"), await channel.DrainAsync("out"));
             Assert.InRange(booked.Count, 10, 350);
-            Assert.Equal(pauses, orders.SequenceEqual(waiting.Concat(booked).Order(StringComparer.Ordinal), StringComparer.Ordinal));
+            isWhole = orders.SequenceEqual(waiting.Concat(booked).Order(StringComparer.Ordinal), StringComparer.Ordinal);
         });
+        return isWhole;
     }
 
     /// <summary>Starts three nodes that have committed one transaction, and have one order waiting.</summary>
