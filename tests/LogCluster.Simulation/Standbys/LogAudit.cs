@@ -11,18 +11,22 @@ namespace LogCluster.Simulation.Standbys;
 /// <list type="bullet">
 /// <item>an offset and a leader epoch identify one batch with one predecessor, so that equal last batches imply equal logs;</item>
 /// <item>a following standby is the author of nothing;</item>
-/// <item>each leader epoch of a partition, and each producer id, has one author;</item>
+/// <item>each leader epoch of a partition, and each producer id, has one author, except for one resumed shipment;</item>
 /// <item>a leader discards records only by an operator's command.</item>
 /// </list>
 /// </summary>
 internal sealed class LogAudit(SimulatedWorld world, Site[] sites)
 {
+    /// <summary>The topics of the <see cref="Backups.SourceApplication"/> that only nodes write to.</summary>
+    private static readonly string[] ShipmentTargets = ["later-due", "due-queue", "dead-queue"];
+
     // The order of these dictionaries has no effect.
     private readonly Dictionary<
         (TopicPartition, LeaderEpoch, long Offset),
         (RecordBatchHeader Header, LeaderEpoch? Predecessor)
     > _batches = [];
     private readonly Dictionary<string, Site> _authors = new(StringComparer.Ordinal);
+    private readonly HashSet<(TopicPartition, long ProducerId)> _resumed = [];
     private readonly Dictionary<Partition, Progress> _progress = [];
     private readonly Dictionary<(Site, string Topic), HashSet<Uuid>> _topicIds = [];
 
@@ -116,9 +120,18 @@ internal sealed class LogAudit(SimulatedWorld world, Site[] sites)
             throw world.Fail($"the standby has a batch at offset {offset} of {name} that the source has not committed");
         Claim(site, $"leader epoch {epoch} of {name}");
         // A promotion writes abort markers for the producers of the source.
-        if (batch is { ProducerId: >= 0, IsControl: false })
+        if (batch is { ProducerId: >= 0, IsControl: false } && !ResumesShipment(site, name, batch.ProducerId))
             Claim(site, $"producer id {batch.ProducerId}");
     }
+
+    /// <summary>
+    /// A promotion resends the batch of dead letters or due messages that was in flight, with the source's producer id (decision 0046).
+    /// A second such batch, or one in a topic that receives no shipments, shows that both clusters have assigned the id.
+    /// </summary>
+    private bool ResumesShipment(Site site, TopicPartition partition, long producerId) =>
+        ShipmentTargets.Contains(partition.Topic, StringComparer.Ordinal)
+        && _authors.GetValueOrDefault($"producer id {producerId}", site) != site
+        && _resumed.Add((partition, producerId));
 
     private void Claim(Site site, string identifier)
     {
