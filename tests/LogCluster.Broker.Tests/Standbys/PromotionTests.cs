@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
@@ -130,6 +131,46 @@ public sealed class PromotionTests
                 Assert.Null(west.Image.FindTopic(SystemTopic.SyncPoints.Name));
             },
             count: 3
+        );
+
+    /// <summary>Node 1 coordinates the promotion, the groups and their state. Another node leads the AMQP topology.</summary>
+    [Fact]
+    public void A_topology_leader_with_lagging_metadata_does_not_delete_the_promoted_queues() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                var channel = await east.OpenAmqpAsync(1);
+                await channel.FillAsync(await channel.DeclareAsync("jobs"), "copied");
+                while (west.ActiveController() == 1)
+                {
+                    await west.End(1);
+                    await west.Begin(1);
+                }
+
+                await west.FollowAsync(east);
+                var (controller, lagging) = (west.ActiveController(), 5 - west.ActiveController());
+                using var kafka = await west.ConnectAsync(1);
+                await kafka.MoveAsync(SystemTopic.Offsets.Name, 1);
+                await kafka.MoveAsync(SystemTopic.ShareState.Name, 1);
+                await kafka.MoveAsync(SystemTopic.AmqpTopology.Name, lagging);
+                // Otherwise the topology leader sets this, and catches up while it waits for the controller.
+                await kafka.ConfigureTopicAsync(SystemTopic.ShareState.Name, "flush.policy", "group");
+                await west.SyncAsync();
+
+                var promotion = west.PromoteAsync();
+                while (!promotion.IsCompleted)
+                {
+                    west.World.Links.Block(west.Machine(controller).Name, west.Machine(lagging).Name);
+                    await west.Delay(TimeSpan.FromMilliseconds(100));
+                    west.World.Links.OpenAll();
+                    await west.Delay(TimeSpan.FromMilliseconds(2));
+                }
+
+                await promotion;
+                Assert.Equal(["copied"], await (await west.OpenAmqpAsync(1)).DrainAsync("jobs"));
+            },
+            count: 3,
+            ("offsets.topic.num.partitions", "1")
         );
 
     [Fact]

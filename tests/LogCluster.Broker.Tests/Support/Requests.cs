@@ -112,6 +112,17 @@ internal static class Requests
             ],
         };
 
+    /// <summary>Starts a reassignment of partition 0 to a single replica.</summary>
+    public static async Task MoveAsync(this TestConnection connection, string topic, int node)
+    {
+        var request = new AlterPartitionReassignmentsRequest
+        {
+            TimeoutMs = 5_000,
+            Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, Replicas = [node] }] }],
+        };
+        Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 0)).Responses[0].Partitions[0].ErrorCode);
+    }
+
     public static FetchResponse.PartitionData Only(this FetchResponse response) =>
         Assert.Single(Assert.Single(response.Responses).Partitions);
 

@@ -42,8 +42,8 @@ public sealed class DeposedGrantTests : IDisposable
             using var current = await _nodes.ConnectAsync(successor);
             await current.CreateTopicAsync("t");
             await current.CreateTopicAsync("durable", 1, ("flush.policy", "group"));
-            await MoveAsync(current, "__consumer_offsets", former);
-            await MoveAsync(current, "durable", successor);
+            await current.MoveAsync("__consumer_offsets", former);
+            await current.MoveAsync("durable", successor);
             await _nodes.Delay(TimeSpan.FromSeconds(5));
             _producer = await stale.InitAsync("app");
             await SendOffsetAsync(stale, stale, 1);
@@ -51,7 +51,7 @@ public sealed class DeposedGrantTests : IDisposable
             await SendOffsetAsync(stale, stale, 2);
 
             _nodes.World.Links.Block(ClusterNodes.NameOf(Controller), ClusterNodes.NameOf(former));
-            await MoveAsync(current, "__transaction_state", successor);
+            await current.MoveAsync("__transaction_state", successor);
             await EndAsync(current);
             await RetryAsync(async () =>
                 (await current.CallAsync(Add(_producer, OldVersion, "durable", 0), OldVersion))
@@ -70,16 +70,6 @@ public sealed class DeposedGrantTests : IDisposable
             Assert.Single(await current.ReadCommittedAsync("durable"));
             Assert.Equal(["t-0=3"], await stale.CommittedAsync("g"));
         });
-
-    private static async Task MoveAsync(TestConnection connection, string topic, int node)
-    {
-        var request = new AlterPartitionReassignmentsRequest
-        {
-            TimeoutMs = 5_000,
-            Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, Replicas = [node] }] }],
-        };
-        Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 0)).Responses[0].Partitions[0].ErrorCode);
-    }
 
     private async Task SendOffsetAsync(TestConnection transactions, TestConnection groups, long offset)
     {

@@ -62,6 +62,8 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public required ControllerClient Controller { get; init; }
 
+    public required MetadataCache Metadata { get; init; }
+
     public required TopicService Topics { get; init; }
 
     public required CoordinatorTopic TopologyTopic { get; init; }

@@ -33,6 +33,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
 
     public async Task<ChangeResult?> TryCreateAsync(AmqpQueue queue)
     {
+        // In older metadata, the topic and group of a restored queue look like a name collision, after which the queue is deleted.
+        if (!await TryCatchUpAsync(queue))
+            return null;
         if (await node.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
             return null;
         await MakeStatesDurableAsync();
@@ -73,7 +76,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
 
     public async Task<bool> TryDeleteAsync(AmqpQueue queue)
     {
-        if (node.Image.NextOffset < queue.Record.MetadataOffset)
+        if (!await TryCatchUpAsync(queue))
             return false;
         var unmarking = Task.CompletedTask;
         if (OwnsGroup(queue))
@@ -106,6 +109,13 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         links.Handle<CheckGroupUnused, ChangeResult?>(request => CheckGroupUnusedAsync(request.GroupId));
         links.Handle<CreateQueueGroup, ChangeResult?>(request => CreateGroupAsync(request.GroupId, request.TopicId));
         links.Handle<DeleteQueueGroup, ChangeResult?>(request => DeleteGroupAsync(request.GroupId));
+    }
+
+    /// <summary>Waits until this node has the metadata on which the queue's record is based. Returns false after a timeout.</summary>
+    private async Task<bool> TryCatchUpAsync(AmqpQueue queue)
+    {
+        await node.Metadata.WaitUntilAsync(image => image.NextOffset >= queue.Record.MetadataOffset);
+        return node.Image.NextOffset >= queue.Record.MetadataOffset;
     }
 
     private Task<ChangeResult?> CallCoordinatorAsync(GroupOperation request)

@@ -226,6 +226,7 @@ internal sealed class AmqpPart(ModuleHost host, AmqpBudgets budgets, Installatio
             Exchanges = host.Parts.Require<ExchangePart>().Led,
             Groups = services.Groups,
             ProducerIds = services.Transactions.ProducerIds,
+            Metadata = services.Metadata,
             Authorizer = services.Authorizer,
             Quotas = services.Quotas,
             Traffic = services.Traffic,
