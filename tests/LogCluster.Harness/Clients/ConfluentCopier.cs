@@ -97,6 +97,9 @@ public class ConfluentCopier(string bootstrap, string name, string from, string 
                 EnableAutoCommit = false,
                 SessionTimeoutMs = 10_000,
                 HeartbeatIntervalMs = 1_000,
+                // This consumer is replaced during faults. If librdkafka 2.16 drops a fenced broker while that broker has the Metadata
+                // request that precedes the join, the consumer joins only after the next periodic refresh.
+                TopicMetadataRefreshIntervalMs = 10_000,
                 ReconnectBackoffMs = 20,
                 ReconnectBackoffMaxMs = 500,
             }
