@@ -43,9 +43,9 @@ public static class WarningText
             PlanWarning.MovedSinceChange => "The group has moved since then. "
                 + "It has consumed more records, or a tool such as kafkajs has reset it as a member. The undo discards that, too.",
             PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves are not paused.",
-            PlanWarning.UncommittedRecordsRemain w =>
-                $"The newest records of {Excerpt.OfNames([.. w.Partitions.Select(id => $"{id}")])} remain, because too few replicas "
-                    + "are in sync to commit them. To delete them too, trim again when the followers have caught up.",
+            PlanWarning.UncommittedRecordsDeleted w =>
+                $"This includes uncommitted records of {Excerpt.OfNames([.. w.Partitions.Select(id => $"{id}")])}, where too few replicas "
+                    + "are in sync. The trim waits for the followers to catch up before it deletes those records.",
             PlanWarning.RecordsDeleted w =>
                 $"This deletes up to {Plural.Of(w.Count, "record")} in {Plural.Of(w.PartitionCount, "partition")}."
                     + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")}"

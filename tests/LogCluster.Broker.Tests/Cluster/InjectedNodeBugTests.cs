@@ -59,8 +59,8 @@ public sealed class InjectedNodeBugTests
             probe => probe with { Replication = context => context with { Rules = new NeverStalled() } },
             () =>
             {
-                using var tests = new BelowMinIsrTests();
-                tests.A_trim_at_a_new_leader_deletes_the_committed_records_and_reports_the_rest();
+                using var tests = new StalledTrimTests();
+                tests.Without_a_follower_the_trim_deletes_the_committed_records_and_fails();
             }
         );
 

@@ -1,6 +1,4 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Operations;
-using LogCluster.Admin.Topics;
 using LogCluster.Broker.Tests.Effects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
@@ -15,25 +13,6 @@ public sealed class BelowMinIsrTests : IDisposable
     private TestCluster Cluster => _trial.Cluster;
 
     public void Dispose() => _trial.Dispose();
-
-    [Fact]
-    public void A_trim_at_a_new_leader_deletes_the_committed_records_and_reports_the_rest()
-    {
-        Cluster.Run(() => _trial.PutAsync());
-        Cluster.Stop(2);
-        Cluster.Run(1, leader => leader.ProduceAsync(Trial.Topic, Batches.Of("uncommitted"), acks: 1));
-        Cluster.Stop(1);
-        Cluster.Start(1);
-        Cluster.Run(async () =>
-        {
-            using var admin = Cluster.OpenAdmin(1);
-            var trim = new TopicTrim(admin);
-            var plan = await trim.PlanAsync([new(Trial.Topic, 0)], new OffsetPosition.Latest());
-            Assert.Contains(plan.Warnings, warning => warning is PlanWarning.UncommittedRecordsRemain);
-            (await trim.ApplyAsync(plan)).RequireComplete();
-            Assert.Equal(1, (await _trial.FetchAsync(1)).LogStartOffset);
-        });
-    }
 
     [Fact]
     public void A_listing_reports_the_groups_of_a_stalled_coordinator_as_missing() => Cluster.Run(1, async connection =>

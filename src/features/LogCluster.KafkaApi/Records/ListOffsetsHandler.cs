@@ -33,8 +33,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     private const short LeaderEpochVersion = 4;
 
     /// <summary>
-    /// Authorizes the request, and lets only nodes see beyond the high watermark. Other callers count as consumers, because some clients
-    /// leave the replica id at 0.
+    /// Authorizes the request, and accepts a replica id only from nodes. Other callers count as consumers, because some clients leave the
+    /// replica id at 0.
     /// </summary>
     protected override Admission Authorize(ListOffsetsRequest request, RequestContext context)
     {
@@ -134,17 +134,15 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
         try
         {
             var readCommitted = request.IsolationLevel == 1;
-            // Read before the search, so that no matching record is below it.
-            var stalled = partition.Reading.StalledHighWatermark;
+            if (request.IncludesUncommitted)
+                response.StalledHighWatermark = partition.Reading.StalledHighWatermark;
             (response.ErrorCode, var place) = await partition.Reading.FindOffsetAsync(
                 wanted.Timestamp,
                 readCommitted,
-                request.ReplicaId != ConsumerReplicaId,
+                forReplica: request.ReplicaId != ConsumerReplicaId || response.StalledHighWatermark >= 0,
                 deadline.CanBeCanceled ? ClientOf(context) : null,
                 deadline
             );
-            if (response.ErrorCode == ErrorCode.OffsetNotAvailable)
-                response.StalledHighWatermark = stalled;
             if (response.ErrorCode == ErrorCode.OffsetNotAvailable && version < OffsetNotAvailableVersion)
                 response.ErrorCode = ErrorCode.LeaderNotAvailable;
             if (place is not { } found)

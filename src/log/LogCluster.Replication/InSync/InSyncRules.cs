@@ -121,8 +121,8 @@ internal class InSyncRules : DivergenceRules
     public virtual long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => Math.Min(leaderHighWatermark, ownEndOffset);
 
     /// <summary>
-    /// Returns whether a leader reports its high watermark as stalled. A trim then stops there instead of waiting, which could be forever:
-    /// followers with full disks rejoin the ISR only after the trim.
+    /// Returns whether a leader reports its high watermark as stalled. A trim then deletes the records below it before it waits for the
+    /// rest, because followers with full disks rejoin the ISR only after that.
     /// </summary>
     public virtual bool IsStalled(bool hasEnoughInSync) => !hasEnoughInSync;
 }

@@ -264,9 +264,11 @@ public sealed class PartitionReads
         FoundRecord At(long offset) => new(offset, -1, Log.LeaderEpochs.EpochAt(offset));
     }
 
-    /// <summary>The high watermark of a leader that has too few in-sync replicas to advance it; otherwise -1.</summary>
+    /// <summary>The high watermark of a leader that has too few in-sync replicas to advance it; -1 otherwise, or if it is hidden.</summary>
     public long StalledHighWatermark =>
-        _context.Rules.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
+        !_partition.Settings.IsHidden && _context.Rules.IsStalled(_partition.Producing.HasEnoughInSync)
+            ? _partition.HighWatermark.Current
+            : -1;
 
     /// <summary>
     /// Returns the end offset of a leader epoch in this log (KIP-101). Both offset and epoch are -1 if the epoch is unknown.

@@ -48,19 +48,17 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
                 return await FindAsync(OffsetClient.Earliest);
             case OffsetPosition.At at:
                 return new(partitions.ToDictionary(partition => partition, _ => at.Offset));
+            case OffsetPosition.FromEnd last:
+                var latest = await offsetClient.FindAsync(partitions, OffsetClient.Latest, isCommittedOnly);
+                var starts = await FindAsync(OffsetClient.Earliest);
+                return await LastRecords.FindAsync(
+                    cluster,
+                    latest.Select(end => new LastRecords(end.Key, starts[end.Key], end.Value.CommittedOffset, last.Count)),
+                    isCommittedOnly
+                );
         }
 
         var ends = await FindAsync(OffsetClient.Latest, isCommittedOnly);
-        if (position is OffsetPosition.FromEnd last)
-        {
-            var starts = await FindAsync(OffsetClient.Earliest);
-            return await LastRecords.FindAsync(
-                cluster,
-                ends.Select(end => new LastRecords(end.Key, starts[end.Key], end.Value, last.Count)),
-                isCommittedOnly
-            );
-        }
-
         if (position is OffsetPosition.Since since)
         {
             foreach (var (partition, offset) in (await FindAsync(since.TimestampMs)).Where(found => found.Value >= 0))

@@ -137,6 +137,6 @@ public abstract record PlanWarning
 
     public sealed record LoginEnds(string User) : PlanWarning;
 
-    /// <summary>A trim cannot delete the records above the high watermark of these partitions.</summary>
-    public sealed record UncommittedRecordsRemain(IReadOnlyList<TopicPartition> Partitions) : PlanWarning;
+    /// <summary>A trim also deletes records above the high watermark of these partitions, once they are committed.</summary>
+    public sealed record UncommittedRecordsDeleted(IReadOnlyList<TopicPartition> Partitions) : PlanWarning;
 }

@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
@@ -10,27 +11,36 @@ namespace LogCluster.Admin.Operations;
 public sealed class TopicTrim(AdminClient admin)
 {
     /// <summary>
-    /// An offset client that accepts a stalled high watermark. Full disks stall the high watermark until a trim frees them, so the trim
-    /// cannot wait for it.
+    /// Also finds the records above a stalled high watermark. Full disks stall it, and stay full while their segments contain such records.
     /// </summary>
-    private readonly OffsetClient _offsets = new(admin.Cluster) { AcceptsStalledEnd = true };
+    private readonly OffsetClient _offsets = new(admin.Cluster) { IncludesUncommitted = true };
 
     /// <summary>Plans deleting the records before a position in each partition.</summary>
     /// <param name="to">The first record to keep.</param>
-    public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to) =>
-        await PlanAsync(await new RecordClient(admin.Cluster, _offsets).ResolveAsync(to, partitions));
+    public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to)
+    {
+        // Read the epochs before the targets, so that a leader elected in between counts as new.
+        var ends = await _offsets.FindAsync(partitions, OffsetClient.Latest);
+        var targets = await new RecordClient(admin.Cluster, _offsets).ResolveAsync(to, partitions);
+        return await PlanAsync(targets, to is OffsetPosition.At ? null : FindUncommitted(targets, ends).ToDictionary());
+    }
 
     /// <summary>
     /// Plans deleting the records below the given offsets. Refuses an offset beyond the end of its log, which is more likely a typo than a
     /// wish to delete everything.
     /// </summary>
-    public async Task<TrimPlan> PlanAsync(SortedDictionary<TopicPartition, long> targets)
+    /// <param name="previewed">The <see cref="TrimPlan.Uncommitted"/> partitions of the preview that returned these offsets.</param>
+    public async Task<TrimPlan> PlanAsync(
+        SortedDictionary<TopicPartition, long> targets,
+        IReadOnlyDictionary<TopicPartition, LeaderEpoch>? previewed = null
+    )
     {
         var ends = await _offsets.FindAsync(targets.Keys, OffsetClient.Latest);
         var starts = await _offsets.FindAsync(targets.Keys, OffsetClient.Earliest);
+        previewed ??= ReadOnlyDictionary<TopicPartition, LeaderEpoch>.Empty;
         foreach (var (id, target) in targets)
         {
-            if (target > ends[id].Offset)
+            if (target > ends[id].Offset && !previewed.ContainsKey(id))
                 throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {ends[id].Offset}.");
         }
 
@@ -38,28 +48,40 @@ public sealed class TopicTrim(AdminClient admin)
         // A log start offset never moves back.
         return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
-            GroupWarnings = await CheckGroupsAsync(
-                targets
-                    .Where(one => one.Value > starts[one.Key].Offset && (one.Value < ends[one.Key].Offset || !ends[one.Key].IsStalledEnd))
-                    .ToDictionary()
-            ),
-            Stalled = [.. targets.Keys.Where(id => ends[id].IsStalledEnd && targets[id] == ends[id].Offset)],
+            GroupWarnings = await CheckGroupsAsync(targets.Where(one => one.Value > starts[one.Key].Offset).ToDictionary()),
+            Uncommitted = previewed
+                .UnionBy(FindUncommitted(targets, ends), one => one.Key)
+                .Where(one => targets[one.Key] > starts[one.Key].Offset)
+                .ToDictionary(),
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
         };
     }
 
-    /// <summary>Trims as many partitions as it can, and moves the running groups that it overtakes to the new log start offsets.</summary>
+    /// <summary>
+    /// Trims as many partitions as it can, and moves the running groups that it overtakes to the new log start offsets. Waits up to the
+    /// cluster timeout for uncommitted records to be committed.
+    /// </summary>
     public async Task<TrimResult> ApplyAsync(TrimPlan plan)
     {
-        var starts = plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value);
+        var targets = plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value);
+        var committed = targets.ExceptBy(plan.Uncommitted.Keys, target => target.Key).ToDictionary();
+        var uncommitted = new UncommittedTrim(
+            admin,
+            _offsets,
+            plan.Uncommitted.ToDictionary(one => one.Key, one => new OffsetAndEpoch(targets[one.Key], one.Value))
+        );
         var groups = plan.GroupWarnings.OfType<PlanWarning.GroupMoved>().Select(one => new OvertakenGroup(admin, one.Group)).ToList();
         TrimResult result;
         try
         {
             await Task.WhenAll(groups.Select(group => group.PauseAsync()));
-            result = new(starts.Count, await admin.Topics.TrimAsync(new(starts)));
-            var trimmed = starts.ExceptBy(result.Failed.Keys, start => start.Key).ToDictionary();
-            await Task.WhenAll(groups.Select(group => group.MoveAsync(trimmed)));
+            var failed = await admin.Topics.TrimAsync(new(committed));
+            await uncommitted.RunAsync();
+            var starts = committed.ExceptBy(failed.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary();
+            foreach (var (id, error) in uncommitted.Failed)
+                failed[id] = error;
+            result = new(targets.Count, starts, failed) { HasTimedOut = uncommitted.HasTimedOut };
+            await Task.WhenAll(groups.Select(group => group.MoveAsync(starts)));
         }
         finally
         {
@@ -71,6 +93,14 @@ public sealed class TopicTrim(AdminClient admin)
             GroupProblems = [.. groups.SelectMany(group => group.Problems)],
         };
     }
+
+    /// <summary>Finds the partitions whose target is above a stalled high watermark, and returns their current leader epochs.</summary>
+    private static IEnumerable<KeyValuePair<TopicPartition, LeaderEpoch>> FindUncommitted(
+        SortedDictionary<TopicPartition, long> targets,
+        SortedDictionary<TopicPartition, ListedOffset> ends
+    ) =>
+        ends.Where(end => targets[end.Key] > end.Value.StalledHighWatermark)
+            .Select(end => KeyValuePair.Create(end.Key, new LeaderEpoch(end.Value.LeaderEpoch)));
 
     /// <summary>Finds the visible consumer groups whose committed offsets are below the new log start offsets.</summary>
     private async Task<List<PlanWarning>> CheckGroupsAsync(Dictionary<TopicPartition, long> starts)
@@ -107,8 +137,12 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     /// <summary>The partitions that lose records.</summary>
     public IReadOnlyList<OffsetMove> Moves { get; } = [.. Partitions.Where(move => move.To > move.From)];
 
+    /// <summary>The partitions that also lose uncommitted records, with the leader epoch in which those records were found.</summary>
+    public IReadOnlyDictionary<TopicPartition, LeaderEpoch> Uncommitted { get; internal init; } =
+        ReadOnlyDictionary<TopicPartition, LeaderEpoch>.Empty;
+
     public IReadOnlyList<PlanWarning> Warnings =>
-        Stalled.Count == 0 ? Deletions : [.. Deletions, new PlanWarning.UncommittedRecordsRemain(Stalled)];
+        Uncommitted.Count == 0 ? Deletions : [.. Deletions, new PlanWarning.UncommittedRecordsDeleted([.. Uncommitted.Keys])];
 
     private IReadOnlyList<PlanWarning> Deletions =>
         Moves.Count == 0
@@ -123,14 +157,21 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     internal IReadOnlyList<PlanWarning> GroupWarnings { get; init; } = [];
 
     internal IReadOnlyList<AmqpQueueStorage> Queues { get; init; } = [];
-
-    /// <summary>The partitions whose trim ends at a stalled high watermark.</summary>
-    internal IReadOnlyList<TopicPartition> Stalled { get; init; } = [];
 }
 
-/// <summary>The result of a trim: the number of partitions attempted, and the error for each failed partition.</summary>
-public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPartition, string> Failed)
+/// <summary>The result of a trim.</summary>
+/// <param name="PartitionCount">The number of partitions attempted.</param>
+/// <param name="Starts">The new log start offsets. They are lower than planned where uncommitted records remain or were truncated.</param>
+/// <param name="Failed">The error for each failed partition.</param>
+public sealed record TrimResult(
+    int PartitionCount,
+    IReadOnlyDictionary<TopicPartition, long> Starts,
+    IReadOnlyDictionary<TopicPartition, string> Failed
+)
 {
+    /// <inheritdoc cref="UncommittedTrim.HasTimedOut"/>
+    internal bool HasTimedOut { get; init; }
+
     internal IReadOnlyList<string> GroupProblems { get; init; } = [];
 
     public void RequireComplete()
@@ -141,6 +182,10 @@ public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPar
             Failed.Count == 0
                 ? "The records are deleted."
                 : $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}.";
+        if (HasTimedOut)
+            outcome +=
+                " Too few replicas are in sync; repeat the trim when the followers have caught up. If their disks stay full, set the "
+                + "topic's min.insync.replicas to 1, repeat the trim, and restore the setting.";
         throw new AdminException(string.Join(' ', GroupProblems.Prepend(outcome)));
     }
 }

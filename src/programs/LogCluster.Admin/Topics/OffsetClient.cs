@@ -3,7 +3,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Topics;
 
-/// <summary>Sends ListOffsets to the leaders of partitions.</summary>
+/// <summary>Sends ListOffsets and OffsetForLeaderEpoch to the leaders of partitions.</summary>
 public sealed class OffsetClient(Cluster cluster)
 {
     public const long Latest = -1;
@@ -14,10 +14,10 @@ public sealed class OffsetClient(Cluster cluster)
     private static readonly TimeSpan DisplayTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Whether to accept the high watermark as the end offset when a new leader has too few in-sync replicas to confirm it (KIP-207). It
-    /// may be lower than an end offset that consumers have seen.
+    /// Whether a leader with too few in-sync replicas also searches its uncommitted records. Otherwise it stops at the high watermark, and
+    /// a new leader cannot report the end offset at all (KIP-207). Apache Kafka ignores this.
     /// </summary>
-    internal bool AcceptsStalledEnd { get; init; }
+    internal bool IncludesUncommitted { get; init; }
 
     public Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
         IEnumerable<TopicPartition> partitions,
@@ -65,6 +65,39 @@ public sealed class OffsetClient(Cluster cluster)
         return found;
     }
 
+    /// <summary>
+    /// Finds the offset after the last record of a leader epoch in each partition (KIP-101); null if the whole log is older than the epoch.
+    /// </summary>
+    internal async Task<Dictionary<TopicPartition, long?>> FindEpochEndsAsync(Dictionary<TopicPartition, LeaderEpoch> epochs)
+    {
+        var found = new Dictionary<TopicPartition, long?>();
+        await cluster.Leaders.ForEachAsync(epochs.Keys, async (leader, partitions) =>
+        {
+            var request = new OffsetForLeaderEpochRequest { ReplicaId = -1 };
+            foreach (var (topic, indexes) in partitions.ByTopic())
+            {
+                request.Topics.Add(new() { Topic = topic });
+                foreach (var index in indexes)
+                    request.Topics[^1].Partitions.Add(new() { Partition = index, LeaderEpoch = epochs[new(topic, index)].Value });
+            }
+
+            using var response = await leader.SendAsync(request);
+            var ends = response.Body.Topics.SelectMany(topic =>
+                topic.Partitions.Select(end => (Id: new TopicPartition(topic.Topic, end.Partition), end.ErrorCode, end.EndOffset))
+            );
+            var byRetry = ends.ToLookup(end => end.ErrorCode.IsRetriable());
+            foreach (var (id, error, offset) in byRetry[false])
+            {
+                error.ThrowIfError($"{id}");
+                lock (found)
+                    found[id] = offset >= 0 ? offset : null;
+            }
+
+            return [.. byRetry[true].Select(end => (end.Id, end.ErrorCode))];
+        });
+        return found;
+    }
+
     private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> FindAsync(
         BrokerConnection leader,
         IReadOnlyList<TopicPartition> partitions,
@@ -79,6 +112,7 @@ public sealed class OffsetClient(Cluster cluster)
             IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
             TimeoutMs = cluster.TimeoutMs,
             WantsRemovals = partitions.Any(id => timestamps[id] == Earliest),
+            IncludesUncommitted = IncludesUncommitted,
         };
         foreach (var (topic, indexes) in partitions.ByTopic())
         {
@@ -94,13 +128,6 @@ public sealed class OffsetClient(Cluster cluster)
             foreach (var partition in topic.Partitions)
             {
                 var id = new TopicPartition(topic.Name, partition.PartitionIndex);
-                if (AcceptsStalledEnd && partition.StalledHighWatermark >= 0)
-                {
-                    lock (found)
-                        found[id] = new(partition.StalledHighWatermark, -1, -1) { IsStalledEnd = true };
-                    continue;
-                }
-
                 if (partition.ErrorCode.IsRetriable())
                 {
                     retries.Add((id, partition.ErrorCode));
@@ -114,6 +141,7 @@ public sealed class OffsetClient(Cluster cluster)
                         LastRemoval = partition.LastRemoval is { } last
                             ? new((RemovalCause)last.Cause, last.FromOffset, last.EndOffset, last.Timestamp)
                             : null,
+                        StalledHighWatermark = partition.StalledHighWatermark >= 0 ? partition.StalledHighWatermark : null,
                     };
             }
         }
@@ -133,6 +161,9 @@ public readonly record struct ListedOffset(long Offset, long TimestampMs, int Le
     /// </summary>
     public RecordRemoval? LastRemoval { get; init; }
 
-    /// <summary>Whether the offset is a stalled high watermark, with uncommitted records after it.</summary>
-    internal bool IsStalledEnd { get; init; }
+    /// <summary>The high watermark of a leader that has also searched its uncommitted records; otherwise null.</summary>
+    internal long? StalledHighWatermark { get; init; }
+
+    /// <summary>The offset, limited to the high watermark.</summary>
+    internal long CommittedOffset => Math.Min(Offset, StalledHighWatermark ?? Offset);
 }

@@ -47,10 +47,24 @@ public sealed record MovePlan(Move[] Moves)
 
         return targets.Count > 0 ? targets : throw Input.BadRequest("There is nothing to move.");
     }
+
+    internal Dictionary<TopicPartition, LeaderEpoch> LeaderEpochs()
+    {
+        var epochs = new Dictionary<TopicPartition, LeaderEpoch>();
+        foreach (var move in Moves)
+        {
+            if (move.LeaderEpoch is { } epoch)
+                epochs[new(move.Topic, move.Partition)] =
+                    epoch >= 0 ? new(epoch) : throw Input.BadRequest("A leader epoch cannot be negative.");
+        }
+
+        return epochs;
+    }
 }
 
 /// <summary>An offset before and after a change; null for none.</summary>
-public sealed record Move(string Topic, int Partition, long? From, long? To)
+/// <param name="LeaderEpoch">Set if a trim includes uncommitted records. The trim keeps the records of later epochs.</param>
+public sealed record Move(string Topic, int Partition, long? From, long? To, int? LeaderEpoch = null)
 {
     internal static Move Of(OffsetMove move) => new(move.Partition.Topic, move.Partition.Partition, move.From, move.To);
 }

@@ -95,7 +95,15 @@ internal static class TopicApi
         session.CallAsync(async admin =>
         {
             var plan = await new TopicTrim(admin).PlanAsync((await admin.Cluster.RequireTopicAsync(topic)).Ids, Input.Position(to));
-            return Preview.Of(plan.Warnings, plan.Moves) with { IsReady = plan.Moves.Count > 0 };
+            var moves = plan.Moves.Select(move =>
+                plan.Uncommitted.TryGetValue(move.Partition, out var epoch)
+                    ? Move.Of(move) with
+                    {
+                        LeaderEpoch = epoch.Value,
+                    }
+                    : Move.Of(move)
+            );
+            return Preview.Of(plan.Warnings) with { IsReady = plan.Moves.Count > 0, Moves = [.. moves] };
         });
 
     private static Task<Outcome> TrimAsync(Session session, string topic, string id, MovePlan body) =>
@@ -106,7 +114,7 @@ internal static class TopicApi
                 throw Input.BadRequest($"Every move must be one of {topic}.");
             await admin.Cluster.RequireTopicAsync(topic, id);
             var trim = new TopicTrim(admin);
-            (await trim.ApplyAsync(await trim.PlanAsync(targets))).RequireComplete();
+            (await trim.ApplyAsync(await trim.PlanAsync(targets, body.LeaderEpochs()))).RequireComplete();
             return $"Trimmed {topic}.";
         });
 

@@ -130,7 +130,6 @@ internal static class ExecuteOption
                         or PlanWarning.FinishedRecordsForgotten
                         or PlanWarning.OriginsFromHeaders
                         or PlanWarning.TopicOfQueue
-                        or PlanWarning.UncommittedRecordsRemain
                         or PlanWarning.RouteLosesOwner
             )
         );

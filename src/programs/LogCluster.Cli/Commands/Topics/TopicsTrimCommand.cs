@@ -47,7 +47,8 @@ internal static class TopicsTrimCommand
                 foreach (var (id, start, target, _, _, _) in plan.Partitions)
                 {
                     var action = result?.Failed.GetValueOrDefault(id) ?? ExecuteOption.Action(context, execute, "delete");
-                    rows.Write(id.Topic, id.Partition, start, target, target - start, target == start ? "nothing to delete" : action);
+                    var reached = result?.Starts.TryGetValue(id, out var offset) == true ? offset : target;
+                    rows.Write(id.Topic, id.Partition, start, reached, reached - start, target == start ? "nothing to delete" : action);
                 }
             }
 

@@ -1,0 +1,178 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
+using LogCluster.Admin.Topics;
+using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Storage;
+
+namespace LogCluster.Broker.Tests.Replication;
+
+/// <summary>Trims of a partition that has records above a stalled high watermark. Node 2 is its leader, and node 3 its follower.</summary>
+public sealed class StalledTrimTests : IDisposable
+{
+    private const int Leader = 2;
+    private const int Follower = 3;
+    private const sbyte TopicResource = 2;
+    private static readonly TopicPartition Id = new(Trial.Topic, 0);
+
+    private readonly Trial _trial = new([Leader, Follower], [], ("min.insync.replicas", "2"));
+
+    private TestCluster Cluster => _trial.Cluster;
+
+    public void Dispose() => _trial.Dispose();
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_trim_frees_a_full_follower_and_then_deletes_the_uncommitted_records(bool isLeaderNew)
+    {
+        var disk = Cluster.Machine(Follower).Disk;
+        disk.Faults.FreesDeletedFiles = true;
+        Produce(Leader, count: 20, acks: -1, valueBytes: 100_000);
+        disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 50_000;
+        Produce(Leader, count: 5, acks: 1, valueBytes: 100_000);
+        Cluster.Run(() => _trial.WaitAsync(5));
+        if (isLeaderNew)
+            RestartLeader();
+
+        var plan = Plan(new OffsetPosition.Latest());
+        Assert.Equal([new(Id, 0, 25)], plan.Moves);
+        Assert.Contains(plan.Warnings, warning => warning is PlanWarning.UncommittedRecordsDeleted);
+        Use(trim => trim.ApplyAsync(plan)).RequireComplete();
+
+        Cluster.Run(() => _trial.WaitAsync(5));
+        Assert.All([Leader, Follower], node => Assert.Equal((25, 0), (LogOf(node).LogStartOffset, LogOf(node).SizeBytes)));
+    }
+
+    [Fact]
+    public void Without_a_follower_the_trim_deletes_the_committed_records_and_fails()
+    {
+        Stall();
+        RestartLeader();
+
+        var result = Trim(new OffsetPosition.Latest());
+
+        var error = Assert.Throws<AdminException>(result.RequireComplete);
+        Assert.Contains("the records from offset 3 are still uncommitted", error.Message, StringComparison.Ordinal);
+        Assert.Contains("min.insync.replicas", error.Message, StringComparison.Ordinal);
+        Assert.Equal((3, 3), (result.Starts[Id], LogOf(Leader).LogStartOffset));
+
+        _trial.Change(TopicResource, Trial.Topic, "min.insync.replicas", "1");
+        Trim(new OffsetPosition.Latest()).RequireComplete();
+        Assert.Equal(6, LogOf(Leader).LogStartOffset);
+    }
+
+    /// <summary>The console plans again when the user confirms the preview, which may be much later.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(5)]
+    public void The_trim_keeps_the_records_that_a_new_leader_stored_at_the_previewed_offsets(int newCount)
+    {
+        Stall();
+        var preview = Plan(new OffsetPosition.Latest());
+        Cluster.Stop(Leader);
+        Cluster.Start(Follower);
+        _trial.Change(TopicResource, Trial.Topic, "unclean.leader.election.enable", "true");
+        Cluster.Run(() => _trial.WaitAsync(15));
+        Cluster.Start(Leader);
+        Cluster.Run(() => _trial.WaitAsync(15));
+        Produce(Follower, newCount, acks: -1);
+
+        var plan = Use(trim => trim.PlanAsync(new() { [Id] = preview.Moves[0].To!.Value }, preview.Uncommitted));
+        var result = Use(trim => trim.ApplyAsync(plan));
+
+        result.RequireComplete();
+        Assert.Equal((3, 3, 3 + newCount), (result.Starts[Id], LogOf(Follower).LogStartOffset, LogOf(Follower).LogEndOffset));
+    }
+
+    [Fact]
+    public void The_trim_keeps_the_records_that_arrive_after_the_plan()
+    {
+        Stall();
+        var plan = Plan(new OffsetPosition.Latest());
+        Produce(Leader, count: 2, acks: 1);
+        Cluster.Start(Follower);
+
+        Use(trim => trim.ApplyAsync(plan)).RequireComplete();
+
+        Assert.Equal((6, 8), (LogOf(Leader).LogStartOffset, LogOf(Leader).LogEndOffset));
+    }
+
+    [Fact]
+    public void Each_kind_of_position_selects_its_records()
+    {
+        var lastMs = Stall();
+
+        Assert.Equal((5, true), TargetOf(new OffsetPosition.Since(lastMs)));
+        Assert.Equal((6, true), TargetOf(new OffsetPosition.Since(lastMs + 1)));
+        Assert.Equal((3, false), TargetOf(new OffsetPosition.At(3)));
+        Assert.Equal((6, true), TargetOf(new OffsetPosition.At(6)));
+        Assert.Equal((1, false), TargetOf(new OffsetPosition.FromEnd(2)));
+        Assert.Throws<AdminException>(() => Plan(new OffsetPosition.At(7)));
+
+        (long?, bool) TargetOf(OffsetPosition position)
+        {
+            var plan = Plan(position);
+            return (plan.Moves[0].To, plan.Uncommitted.ContainsKey(Id));
+        }
+    }
+
+    [Fact]
+    public void A_compacted_topic_fails_without_a_wait()
+    {
+        Stall();
+        _trial.Change(TopicResource, Trial.Topic, "cleanup.policy", "compact");
+        var startedMs = _trial.NowMs;
+
+        Assert.Contains("compacted", Trim(new OffsetPosition.Latest()).Failed[Id], StringComparison.Ordinal);
+        Assert.InRange(_trial.NowMs - startedMs, 0, 2_000);
+    }
+
+    /// <summary>Commits three records, stops the follower, and appends three more. Returns the timestamp of the last record.</summary>
+    private long Stall()
+    {
+        Produce(Leader, count: 3, acks: -1);
+        Cluster.Stop(Follower);
+        return Produce(Leader, count: 3, acks: 1);
+    }
+
+    private long Produce(int node, int count, short acks, int valueBytes = 1)
+    {
+        var lastMs = 0L;
+        Cluster.Run(node, async leader =>
+        {
+            for (var i = 0; i < count; i++)
+            {
+                await _trial.WaitAsync(1);
+                lastMs = _trial.NowMs;
+                var response = await leader.ProduceAsync(Trial.Topic, Batches.Keyed(lastMs, "k", new('x', valueBytes)), acks: acks);
+                Assert.Equal(ErrorCode.None, response.ErrorCode);
+            }
+        });
+        return lastMs;
+    }
+
+    private void RestartLeader()
+    {
+        Cluster.Stop(Leader);
+        Cluster.Start(Leader);
+    }
+
+    private PartitionLog LogOf(int node) => Cluster.Node(node).Replicas!.Partitions.Find(Trial.Topic, 0)!.Log;
+
+    private TrimPlan Plan(OffsetPosition to) => Use(trim => trim.PlanAsync([Id], to));
+
+    private TrimResult Trim(OffsetPosition to) => Use(async trim => await trim.ApplyAsync(await trim.PlanAsync([Id], to)));
+
+    private TResult Use<TResult>(Func<TopicTrim, Task<TResult>> use)
+    {
+        TResult result = default!;
+        Cluster.Run(async () =>
+        {
+            using var admin = Cluster.OpenAdmin(1);
+            result = await use(new(admin));
+        });
+        return result;
+    }
+}
