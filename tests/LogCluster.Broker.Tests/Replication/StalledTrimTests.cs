@@ -4,6 +4,7 @@ using LogCluster.Admin.Topics;
 using LogCluster.Broker.Tests.Effects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 
 namespace LogCluster.Broker.Tests.Replication;
@@ -54,7 +55,7 @@ public sealed class StalledTrimTests : IDisposable
         var result = Trim(new OffsetPosition.Latest());
 
         var error = Assert.Throws<AdminException>(result.RequireComplete);
-        Assert.Contains("the records from offset 3 are still uncommitted", error.Message, StringComparison.Ordinal);
+        Assert.Contains("uncommitted records remain", error.Message, StringComparison.Ordinal);
         Assert.Contains("min.insync.replicas", error.Message, StringComparison.Ordinal);
         Assert.Equal((3, 3), (result.Starts[Id], LogOf(Leader).LogStartOffset));
 
@@ -97,6 +98,28 @@ public sealed class StalledTrimTests : IDisposable
         Use(trim => trim.ApplyAsync(plan)).RequireComplete();
 
         Assert.Equal((6, 8), (LogOf(Leader).LogStartOffset, LogOf(Leader).LogEndOffset));
+    }
+
+    /// <summary>A leader change between two requests has this effect, because a new leader's high watermark may lag.</summary>
+    [Fact]
+    public void The_trim_retries_when_the_high_watermark_is_lower_than_it_has_just_read()
+    {
+        var rules = new ObservedRules();
+        Cluster.Replication = context => context with { Rules = rules };
+        Stall();
+        RestartLeader();
+        var plan = Plan(new OffsetPosition.Latest());
+
+        var result = Use(async trim =>
+        {
+            rules.Read = new();
+            var trimming = trim.ApplyAsync(plan);
+            await rules.Read.Task;
+            Cluster.Node(Leader).Replicas!.Partitions.Find(Trial.Topic, 0)!.HighWatermark.Reset(1);
+            return await trimming;
+        });
+
+        Assert.Equal((3, "uncommitted records remain"), (result.Starts.GetValueOrDefault(Id), result.Failed[Id]));
     }
 
     [Fact]
@@ -174,5 +197,17 @@ public sealed class StalledTrimTests : IDisposable
             result = await use(new(admin));
         });
         return result;
+    }
+
+    private sealed class ObservedRules : InSyncRules
+    {
+        /// <summary>Completes when the leader reports its high watermark to a trim.</summary>
+        public TaskCompletionSource? Read { get; set; }
+
+        public override bool IsStalled(bool hasEnoughInSync)
+        {
+            Read?.TrySetResult();
+            return base.IsStalled(hasEnoughInSync);
+        }
     }
 }

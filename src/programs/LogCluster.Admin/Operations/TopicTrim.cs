@@ -75,11 +75,12 @@ public sealed class TopicTrim(AdminClient admin)
         try
         {
             await Task.WhenAll(groups.Select(group => group.PauseAsync()));
-            var failed = await admin.Topics.TrimAsync(new(committed));
+            var errors = await admin.Topics.TrimAsync(new(committed));
             await uncommitted.RunAsync();
-            var starts = committed.ExceptBy(failed.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary();
-            foreach (var (id, error) in uncommitted.Failed)
-                failed[id] = error;
+            var starts = committed.ExceptBy(errors.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary();
+            var failed = new SortedDictionary<TopicPartition, string>(uncommitted.Failed);
+            foreach (var (id, error) in errors)
+                failed[id] = TopicClient.DescribeTrimError(error);
             result = new(targets.Count, starts, failed) { HasTimedOut = uncommitted.HasTimedOut };
             await Task.WhenAll(groups.Select(group => group.MoveAsync(starts)));
         }

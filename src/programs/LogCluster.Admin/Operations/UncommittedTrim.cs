@@ -47,7 +47,7 @@ internal sealed class UncommittedTrim(AdminClient admin, OffsetClient offsets, D
 
             HasTimedOut = _pending.Count > 0;
             foreach (var id in _pending)
-                Failed[id] = $"the records from offset {Starts[id]} are still uncommitted";
+                Failed[id] = "uncommitted records remain";
         }
         catch (AdminException e)
         {
@@ -65,16 +65,17 @@ internal sealed class UncommittedTrim(AdminClient admin, OffsetClient offsets, D
             .Select(id => KeyValuePair.Create(id, Math.Min(limits[id], ends[id].CommittedOffset)))
             .Where(start => start.Value > Starts.GetValueOrDefault(start.Key, -1))
             .ToDictionary();
-        var failed = await admin.Topics.TrimAsync(new(starts));
+        var errors = await admin.Topics.TrimAsync(new(starts));
         foreach (var (id, start) in starts)
         {
             Invariant.Check(start <= targets[id].Offset);
-            if (failed.TryGetValue(id, out var error))
-                Failed[id] = error;
-            else
+            if (!errors.TryGetValue(id, out var error))
                 Starts[id] = start;
+            // The high watermark of a new leader may lag behind the previous leader's. The next attempt reads it again.
+            else if (error != ErrorCode.OffsetOutOfRange)
+                Failed[id] = TopicClient.DescribeTrimError(error);
         }
 
-        _pending.RemoveWhere(id => Failed.ContainsKey(id) || Starts[id] >= limits[id]);
+        _pending.RemoveWhere(id => Failed.ContainsKey(id) || Starts.GetValueOrDefault(id, -1) >= limits[id]);
     }
 }

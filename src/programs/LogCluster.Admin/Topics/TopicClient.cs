@@ -97,18 +97,23 @@ public sealed class TopicClient(Cluster cluster)
     }
 
     /// <summary>Deletes the records below the given offsets. Returns the partitions that failed, with the reasons.</summary>
-    internal async Task<SortedDictionary<TopicPartition, string>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
+    internal async Task<SortedDictionary<TopicPartition, ErrorCode>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
     {
-        var failed = new SortedDictionary<TopicPartition, string>();
+        var failed = new SortedDictionary<TopicPartition, ErrorCode>();
         await cluster.Leaders.ForEachAsync(targets.Keys, (leader, partitions) => TrimAsync(leader, partitions, targets, failed));
         return failed;
     }
+
+    internal static string DescribeTrimError(ErrorCode error) =>
+        error == ErrorCode.PolicyViolation
+            ? $"the topic is compacted, or belongs to an AMQP queue, which you can purge ({error.Name()})"
+            : error.Describe();
 
     private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TrimAsync(
         BrokerConnection leader,
         IReadOnlyList<TopicPartition> partitions,
         SortedDictionary<TopicPartition, long> targets,
-        SortedDictionary<TopicPartition, string> failed
+        SortedDictionary<TopicPartition, ErrorCode> failed
     )
     {
         var request = new DeleteRecordsRequest { TimeoutMs = cluster.TimeoutMs };
@@ -133,10 +138,7 @@ public sealed class TopicClient(Cluster cluster)
                 else if (partition.ErrorCode != ErrorCode.None)
                 {
                     lock (failed)
-                        failed[id] =
-                            partition.ErrorCode == ErrorCode.PolicyViolation
-                                ? $"the topic is compacted, or belongs to an AMQP queue, which you can purge ({partition.ErrorCode.Name()})"
-                                : partition.ErrorCode.Describe();
+                        failed[id] = partition.ErrorCode;
                 }
             }
         }

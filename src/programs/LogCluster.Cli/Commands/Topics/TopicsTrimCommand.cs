@@ -47,7 +47,7 @@ internal static class TopicsTrimCommand
                 foreach (var (id, start, target, _, _, _) in plan.Partitions)
                 {
                     var action = result?.Failed.GetValueOrDefault(id) ?? ExecuteOption.Action(context, execute, "delete");
-                    var reached = result?.Starts.TryGetValue(id, out var offset) == true ? offset : target;
+                    var reached = result?.Starts.GetValueOrDefault(id, start!.Value) ?? target;
                     rows.Write(id.Topic, id.Partition, start, reached, reached - start, target == start ? "nothing to delete" : action);
                 }
             }
