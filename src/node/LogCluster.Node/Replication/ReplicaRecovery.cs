@@ -32,6 +32,12 @@ internal sealed partial class ReplicaRecovery(
     /// </summary>
     private static readonly TimeSpan WithdrawalInterval = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// How long a leader with a full disk keeps leading after it was last seen alone in the ISR. Meanwhile its successor learns the new
+    /// high watermark. The successor may be unable to advance it alone, and a trim frees only the records below it.
+    /// </summary>
+    private static readonly TimeSpan HandoverDelay = TimeSpan.FromSeconds(3);
+
     /// <summary>The maximum backoff before a postponed repair restarts from its first record.</summary>
     private static readonly TimeSpan PostponedMax = TimeSpan.FromMinutes(5);
 
@@ -48,6 +54,11 @@ internal sealed partial class ReplicaRecovery(
     /// uses it.
     /// </summary>
     private readonly HashSet<(Uuid TopicId, int Partition)> _withoutRoom = [];
+
+    /// <summary>
+    /// The full leaders that were alone in the ISR within the <see cref="HandoverDelay"/>. Only <see cref="RunAsync"/> uses it.
+    /// </summary>
+    private readonly Dictionary<(Uuid TopicId, int Partition), long> _aloneAt = [];
 
     public void ReportFailure(Partition partition, Exception reason)
     {
@@ -103,6 +114,8 @@ internal sealed partial class ReplicaRecovery(
                     Remove(partition);
             }
 
+            foreach (var (old, _) in _aloneAt.Where(entry => time.GetElapsedTime(entry.Value) >= HandoverDelay).ToList())
+                _aloneAt.Remove(old);
             var left = partitions.RetryMissing();
             if (left.Count < missing)
                 recovered();
@@ -251,6 +264,8 @@ internal sealed partial class ReplicaRecovery(
         var leadership = partition.Leadership;
         if (leadership.InSyncReplicas.Contains(self))
         {
+            if (AwaitsHandover(partition, leadership))
+                return false;
             // A failed follower that remains in the ISR blocks every producer with acks=all.
             var interval = leadership.Leader == self ? WithdrawalInterval : CheckInterval;
             Withdraw(KeyOf(partition), leadership.InSyncReplicas.Length, isInSync: true, interval);
@@ -268,6 +283,16 @@ internal sealed partial class ReplicaRecovery(
             return false;
         LogReplicaCopied(partition.TopicPartition, leadership.Leader);
         return true;
+    }
+
+    /// <summary>Tracks when a full leader is alone in the ISR, and returns whether it is within the <see cref="HandoverDelay"/>.</summary>
+    private bool AwaitsHandover(Partition partition, PartitionLeadership leadership)
+    {
+        if (leadership.Leader != self || !partition.Faults.LacksSpace || partition.Faults.NeedsRepair)
+            return false;
+        if (leadership.InSyncReplicas.Length == 1)
+            _aloneAt[KeyOf(partition)] = time.GetTimestamp();
+        return _aloneAt.ContainsKey(KeyOf(partition));
     }
 
     private void Withdraw((Uuid TopicId, int Partition) key, int inSyncCount, bool isInSync, TimeSpan interval)
