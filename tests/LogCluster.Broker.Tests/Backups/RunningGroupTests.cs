@@ -184,6 +184,32 @@ public sealed class RunningGroupTests
         });
     }
 
+    [Fact]
+    public void A_trim_resumes_the_group_while_it_waits_for_the_followers()
+    {
+        using var trial = new Effects.Trial([1, 2], [("offsets.topic.replication.factor", "1")], ("min.insync.replicas", "2"));
+        var cluster = trial.Cluster;
+        cluster.Run(() => trial.PutAsync());
+        cluster.Stop(2);
+        cluster.Run(1, async connection =>
+        {
+            await connection.CreateTopicAsync(Other);
+            await connection.ProduceAsync(Name, Batches.Of("uncommitted"), acks: 1);
+            await connection.FindCoordinatorAsync("g");
+            await connection.CommitAsync("g", Name, (0, 0));
+            var member = new Member(cluster, connection, "g");
+            await member.PollAsync(seconds: 1);
+            using var admin = cluster.OpenAdmin(1);
+            var trim = new TopicTrim(admin);
+
+            var trimming = trim.ApplyAsync(await trim.PlanAsync([new(Name, 0)], new Admin.Topics.OffsetPosition.Latest()));
+            await member.PollAsync(seconds: 15);
+
+            Assert.Equal((false, 1), (trimming.IsCompleted, member.Position));
+            Assert.Single((await trimming).Failed);
+        });
+    }
+
     private static async Task<Member> StartMemberAsync(TestCluster cluster, TestConnection connection, string group, bool hasCommit)
     {
         await cluster.CreatePlainAsync();

@@ -72,10 +72,7 @@ public sealed class StalledTrimTests : IDisposable
     {
         Stall();
         var preview = Plan(new OffsetPosition.Latest());
-        Cluster.Stop(Leader);
-        Cluster.Start(Follower);
-        _trial.Change(TopicResource, Trial.Topic, "unclean.leader.election.enable", "true");
-        Cluster.Run(() => _trial.WaitAsync(15));
+        SwitchLeader(Leader, Follower);
         Cluster.Start(Leader);
         Cluster.Run(() => _trial.WaitAsync(15));
         Produce(Follower, newCount, acks: -1);
@@ -85,6 +82,52 @@ public sealed class StalledTrimTests : IDisposable
 
         result.RequireComplete();
         Assert.Equal((3, 3, 3 + newCount), (result.Starts[Id], LogOf(Follower).LogStartOffset, LogOf(Follower).LogEndOffset));
+    }
+
+    [Fact]
+    public void The_trim_keeps_the_records_of_an_earlier_leader_that_returns()
+    {
+        Stall();
+        SwitchLeader(Leader, Follower);
+        Produce(Follower, count: 2, acks: 1);
+        var plan = Plan(new OffsetPosition.Latest());
+        SwitchLeader(Follower, Leader);
+        Cluster.Start(Follower);
+
+        var result = Use(trim => trim.ApplyAsync(plan));
+
+        Assert.Contains("other records", result.Failed[Id], StringComparison.Ordinal);
+        Assert.Equal((0, 6), (LogOf(Leader).LogStartOffset, LogOf(Leader).LogEndOffset));
+    }
+
+    [Fact]
+    public void Confirming_a_preview_never_adds_uncommitted_records()
+    {
+        Stall();
+
+        var error = Assert.Throws<AdminException>(() => Use(trim => trim.PlanAsync(new() { [Id] = 6 })));
+
+        Assert.Contains("not previewed", error.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>The delays cover the interval at which the leader checks whether it can withdraw.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(250)]
+    [InlineData(500)]
+    [InlineData(750)]
+    public void A_full_leader_withdraws_only_after_its_successor_knows_the_high_watermark(int delayMs)
+    {
+        Stall();
+        Cluster.Machine(Leader).Disk.Faults.IsFull = path => !path.Contains("__cluster_metadata", StringComparison.Ordinal);
+        Cluster.Run(Leader, leader => leader.ProduceAsync(Trial.Topic, Batches.Of("rejected"), acks: 1));
+        Cluster.Run(() => Cluster.Delay(TimeSpan.FromMilliseconds(2_000 + delayMs)));
+
+        Cluster.Start(Follower);
+        Cluster.Run(() => _trial.WaitAsync(10));
+
+        var successor = PartitionOf(Follower);
+        Assert.Equal((new NodeId(Follower), 6), (successor.Leadership.Leader, successor.HighWatermark.Current));
     }
 
     [Fact]
@@ -115,7 +158,7 @@ public sealed class StalledTrimTests : IDisposable
             rules.Read = new();
             var trimming = trim.ApplyAsync(plan);
             await rules.Read.Task;
-            Cluster.Node(Leader).Replicas!.Partitions.Find(Trial.Topic, 0)!.HighWatermark.Reset(1);
+            PartitionOf(Leader).HighWatermark.Reset(1);
             return await trimming;
         });
 
@@ -176,13 +219,22 @@ public sealed class StalledTrimTests : IDisposable
         return lastMs;
     }
 
+    private void SwitchLeader(int from, int to)
+    {
+        Cluster.Stop(from);
+        Cluster.Start(to);
+        Cluster.Run(() => _trial.WaitAsync(15));
+    }
+
     private void RestartLeader()
     {
         Cluster.Stop(Leader);
         Cluster.Start(Leader);
     }
 
-    private PartitionLog LogOf(int node) => Cluster.Node(node).Replicas!.Partitions.Find(Trial.Topic, 0)!.Log;
+    private Partition PartitionOf(int node) => Cluster.Node(node).Replicas!.Partitions.Find(Trial.Topic, 0)!;
+
+    private PartitionLog LogOf(int node) => PartitionOf(node).Log;
 
     private TrimPlan Plan(OffsetPosition to) => Use(trim => trim.PlanAsync([Id], to));
 

@@ -150,6 +150,9 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
             (response.Offset, response.Timestamp) = (found.Offset, found.TimestampMs);
             if (version >= LeaderEpochVersion)
                 response.LeaderEpoch = found.LeaderEpoch.Value;
+            // An offset and the epoch of the record before it identify all earlier records (KIP-101). The leader's own epoch may have none.
+            if (response.StalledHighWatermark >= 0 && found.Offset > response.StalledHighWatermark)
+                response.LeaderEpoch = partition.Log.LeaderEpochs.EpochAt(found.Offset - 1).Value;
         }
         catch (IOException)
         {

@@ -17,7 +17,7 @@ internal sealed class OvertakenGroup(AdminClient admin, string group)
 
     public Task PauseAsync() => TryAsync(NotMoved, async () =>
         {
-            if (await admin.Notes.FetchAsync(group) is { IsHeld: true })
+            if (Problems.Count > 0 || await admin.Notes.FetchAsync(group) is { IsHeld: true })
                 return;
             var hold = new GroupHold(admin, group);
             var plan = await hold.PlanAsync(isHeld: true);
@@ -38,10 +38,12 @@ internal sealed class OvertakenGroup(AdminClient admin, string group)
                 await admin.Commits.CommitAsync(group, behind);
         });
 
-    public Task ResumeAsync() =>
-        _mustResume
-            ? TryAsync($"Group {group} may still be paused; resume it.", () => admin.Holds.ReleaseAsync(group))
-            : Task.CompletedTask;
+    public async Task ResumeAsync()
+    {
+        if (_mustResume)
+            await TryAsync($"Group {group} may still be paused; resume it.", () => admin.Holds.ReleaseAsync(group));
+        _mustResume = false;
+    }
 
     private async Task TryAsync(string consequence, Func<Task> step)
     {

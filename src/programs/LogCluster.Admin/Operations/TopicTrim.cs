@@ -22,7 +22,10 @@ public sealed class TopicTrim(AdminClient admin)
         // Read the epochs before the targets, so that a leader elected in between counts as new.
         var ends = await _offsets.FindAsync(partitions, OffsetClient.Latest);
         var targets = await new RecordClient(admin.Cluster, _offsets).ResolveAsync(to, partitions);
-        return await PlanAsync(targets, to is OffsetPosition.At ? null : FindUncommitted(targets, ends).ToDictionary());
+        var uncommitted = ends.Where(end =>
+            targets[end.Key] > end.Value.StalledHighWatermark && (to is not OffsetPosition.At at || at.Offset <= end.Value.Offset)
+        );
+        return await PlanAsync(targets, uncommitted.ToDictionary(end => end.Key, end => new LeaderEpoch(end.Value.LeaderEpoch)));
     }
 
     /// <summary>
@@ -38,10 +41,12 @@ public sealed class TopicTrim(AdminClient admin)
         var ends = await _offsets.FindAsync(targets.Keys, OffsetClient.Latest);
         var starts = await _offsets.FindAsync(targets.Keys, OffsetClient.Earliest);
         previewed ??= ReadOnlyDictionary<TopicPartition, LeaderEpoch>.Empty;
-        foreach (var (id, target) in targets)
+        foreach (var (id, target) in targets.Where(one => !previewed.ContainsKey(one.Key)))
         {
-            if (target > ends[id].Offset && !previewed.ContainsKey(id))
+            if (target > ends[id].Offset)
                 throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {ends[id].Offset}.");
+            if (target > ends[id].CommittedOffset)
+                throw new AdminException($"{id} has uncommitted records below offset {target} that were not previewed. Repeat the trim.");
         }
 
         var topics = targets.Keys.Select(id => id.Topic).ToHashSet(StringComparer.Ordinal);
@@ -49,10 +54,7 @@ public sealed class TopicTrim(AdminClient admin)
         return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
             GroupWarnings = await CheckGroupsAsync(targets.Where(one => one.Value > starts[one.Key].Offset).ToDictionary()),
-            Uncommitted = previewed
-                .UnionBy(FindUncommitted(targets, ends), one => one.Key)
-                .Where(one => targets[one.Key] > starts[one.Key].Offset)
-                .ToDictionary(),
+            Uncommitted = previewed.Where(one => targets[one.Key] > starts[one.Key].Offset).ToDictionary(),
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
         };
     }
@@ -65,43 +67,46 @@ public sealed class TopicTrim(AdminClient admin)
     {
         var targets = plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value);
         var committed = targets.ExceptBy(plan.Uncommitted.Keys, target => target.Key).ToDictionary();
+        var groups = plan.GroupWarnings.OfType<PlanWarning.GroupMoved>().Select(one => new OvertakenGroup(admin, one.Group)).ToList();
+        var errors = await DeleteAsync(committed, groups);
         var uncommitted = new UncommittedTrim(
             admin,
             _offsets,
-            plan.Uncommitted.ToDictionary(one => one.Key, one => new OffsetAndEpoch(targets[one.Key], one.Value))
+            plan.Uncommitted.ToDictionary(one => one.Key, one => new OffsetAndEpoch(targets[one.Key], one.Value)),
+            starts => DeleteAsync(starts, groups)
         );
-        var groups = plan.GroupWarnings.OfType<PlanWarning.GroupMoved>().Select(one => new OvertakenGroup(admin, one.Group)).ToList();
-        TrimResult result;
+        await uncommitted.RunAsync();
+        var failed = new SortedDictionary<TopicPartition, string>(uncommitted.Failed);
+        foreach (var (id, error) in errors)
+            failed[id] = TopicClient.DescribeTrimError(error);
+        return new(targets.Count, committed.ExceptBy(errors.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary(), failed)
+        {
+            HasTimedOut = uncommitted.HasTimedOut,
+            GroupProblems = [.. groups.SelectMany(group => group.Problems)],
+        };
+    }
+
+    /// <summary>Deletes the records below committed offsets, and returns the errors. The groups are paused only meanwhile.</summary>
+    private async Task<SortedDictionary<TopicPartition, ErrorCode>> DeleteAsync(
+        Dictionary<TopicPartition, long> starts,
+        List<OvertakenGroup> groups
+    )
+    {
+        if (starts.Count == 0)
+            return [];
         try
         {
             await Task.WhenAll(groups.Select(group => group.PauseAsync()));
-            var errors = await admin.Topics.TrimAsync(new(committed));
-            await uncommitted.RunAsync();
-            var starts = committed.ExceptBy(errors.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary();
-            var failed = new SortedDictionary<TopicPartition, string>(uncommitted.Failed);
-            foreach (var (id, error) in errors)
-                failed[id] = TopicClient.DescribeTrimError(error);
-            result = new(targets.Count, starts, failed) { HasTimedOut = uncommitted.HasTimedOut };
-            await Task.WhenAll(groups.Select(group => group.MoveAsync(starts)));
+            var errors = await admin.Topics.TrimAsync(new(starts));
+            var trimmed = starts.ExceptBy(errors.Keys, start => start.Key).ToDictionary();
+            await Task.WhenAll(groups.Select(group => group.MoveAsync(trimmed)));
+            return errors;
         }
         finally
         {
             await Task.WhenAll(groups.Select(group => group.ResumeAsync()));
         }
-
-        return result with
-        {
-            GroupProblems = [.. groups.SelectMany(group => group.Problems)],
-        };
     }
-
-    /// <summary>Finds the partitions whose target is above a stalled high watermark, and returns their current leader epochs.</summary>
-    private static IEnumerable<KeyValuePair<TopicPartition, LeaderEpoch>> FindUncommitted(
-        SortedDictionary<TopicPartition, long> targets,
-        SortedDictionary<TopicPartition, ListedOffset> ends
-    ) =>
-        ends.Where(end => targets[end.Key] > end.Value.StalledHighWatermark)
-            .Select(end => KeyValuePair.Create(end.Key, new LeaderEpoch(end.Value.LeaderEpoch)));
 
     /// <summary>Finds the visible consumer groups whose committed offsets are below the new log start offsets.</summary>
     private async Task<List<PlanWarning>> CheckGroupsAsync(Dictionary<TopicPartition, long> starts)
@@ -138,7 +143,7 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     /// <summary>The partitions that lose records.</summary>
     public IReadOnlyList<OffsetMove> Moves { get; } = [.. Partitions.Where(move => move.To > move.From)];
 
-    /// <summary>The partitions that also lose uncommitted records, with the leader epoch in which those records were found.</summary>
+    /// <summary>The partitions that also lose uncommitted records, with the leader epoch of the last of those records.</summary>
     public IReadOnlyDictionary<TopicPartition, LeaderEpoch> Uncommitted { get; internal init; } =
         ReadOnlyDictionary<TopicPartition, LeaderEpoch>.Empty;
 

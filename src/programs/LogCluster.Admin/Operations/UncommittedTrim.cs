@@ -9,14 +9,20 @@ namespace LogCluster.Admin.Operations;
 /// repeats these steps until each partition has reached its target, or the cluster timeout expires:
 /// <list type="number">
 /// <item>Read the high watermark. The records below it can no longer change.</item>
-/// <item>Lower the target to the end of the leader epoch in which it was planned (KIP-101). A new leader may have truncated the
-/// uncommitted records, and stored newer records at their offsets.</item>
+/// <item>Lower the target to the end of the last previewed record's leader epoch (KIP-101), or fail if the log lacks that epoch. A new
+/// leader may have truncated the uncommitted records, and stored other records at their offsets.</item>
 /// <item>Delete the records below both offsets.</item>
 /// </list>
 /// </remarks>
 /// <param name="offsets">Must have <see cref="OffsetClient.IncludesUncommitted"/> set.</param>
-/// <param name="targets">The first offset to keep in each partition, and the leader epoch in which it was planned.</param>
-internal sealed class UncommittedTrim(AdminClient admin, OffsetClient offsets, Dictionary<TopicPartition, OffsetAndEpoch> targets)
+/// <param name="targets">The first offset to keep in each partition, and the leader epoch of the last previewed record.</param>
+/// <param name="delete">Deletes the records below the given offsets, and returns the errors.</param>
+internal sealed class UncommittedTrim(
+    AdminClient admin,
+    OffsetClient offsets,
+    Dictionary<TopicPartition, OffsetAndEpoch> targets,
+    Func<Dictionary<TopicPartition, long>, Task<SortedDictionary<TopicPartition, ErrorCode>>> delete
+)
 {
     private readonly SortedSet<TopicPartition> _pending = [.. targets.Keys];
 
@@ -29,7 +35,7 @@ internal sealed class UncommittedTrim(AdminClient admin, OffsetClient offsets, D
     /// <summary>Whether the timeout expired while records were still uncommitted.</summary>
     public bool HasTimedOut { get; private set; }
 
-    /// <summary>Runs the trim. Errors are recorded in <see cref="Failed"/>, so the caller can still move the overtaken groups.</summary>
+    /// <summary>Runs the trim. Errors are recorded in <see cref="Failed"/>, so the caller can report the partial result.</summary>
     public async Task RunAsync()
     {
         if (targets.Count == 0)
@@ -60,12 +66,15 @@ internal sealed class UncommittedTrim(AdminClient admin, OffsetClient offsets, D
     {
         var ends = await offsets.FindAsync(_pending, OffsetClient.Latest);
         var epochEnds = await offsets.FindEpochEndsAsync(_pending.ToDictionary(id => id, id => targets[id].Epoch));
-        var limits = _pending.ToDictionary(id => id, id => Math.Min(targets[id].Offset, epochEnds[id] ?? long.MaxValue));
+        foreach (var id in _pending.Where(id => epochEnds[id] is null))
+            Failed[id] = "a new leader has other records than the preview; repeat the trim to delete them";
+        _pending.ExceptWith(Failed.Keys);
+        var limits = _pending.ToDictionary(id => id, id => Math.Min(targets[id].Offset, epochEnds[id]!.Value));
         var starts = _pending
             .Select(id => KeyValuePair.Create(id, Math.Min(limits[id], ends[id].CommittedOffset)))
             .Where(start => start.Value > Starts.GetValueOrDefault(start.Key, -1))
             .ToDictionary();
-        var errors = await admin.Topics.TrimAsync(new(starts));
+        var errors = await delete(starts);
         foreach (var (id, start) in starts)
         {
             Invariant.Check(start <= targets[id].Offset);

@@ -66,7 +66,8 @@ public sealed class OffsetClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Finds the offset after the last record of a leader epoch in each partition (KIP-101); null if the whole log is older than the epoch.
+    /// Finds the offset after the last record of a leader epoch in each partition (KIP-101). It is null if the log does not
+    /// contain that epoch, and so may have diverged earlier (KIP-279).
     /// </summary>
     internal async Task<Dictionary<TopicPartition, long?>> FindEpochEndsAsync(Dictionary<TopicPartition, LeaderEpoch> epochs)
     {
@@ -83,14 +84,14 @@ public sealed class OffsetClient(Cluster cluster)
 
             using var response = await leader.SendAsync(request);
             var ends = response.Body.Topics.SelectMany(topic =>
-                topic.Partitions.Select(end => (Id: new TopicPartition(topic.Topic, end.Partition), end.ErrorCode, end.EndOffset))
+                topic.Partitions.Select(end => (Id: new TopicPartition(topic.Topic, end.Partition), end.ErrorCode, Result: end))
             );
             var byRetry = ends.ToLookup(end => end.ErrorCode.IsRetriable());
-            foreach (var (id, error, offset) in byRetry[false])
+            foreach (var (id, error, end) in byRetry[false])
             {
                 error.ThrowIfError($"{id}");
                 lock (found)
-                    found[id] = offset >= 0 ? offset : null;
+                    found[id] = end.EndOffset >= 0 && end.LeaderEpoch == epochs[id].Value ? end.EndOffset : null;
             }
 
             return [.. byRetry[true].Select(end => (end.Id, end.ErrorCode))];

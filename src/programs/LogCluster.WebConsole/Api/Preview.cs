@@ -63,7 +63,7 @@ public sealed record MovePlan(Move[] Moves)
 }
 
 /// <summary>An offset before and after a change; null for none.</summary>
-/// <param name="LeaderEpoch">Set if a trim includes uncommitted records. The trim keeps the records of later epochs.</param>
+/// <param name="LeaderEpoch">Set if a trim includes uncommitted records. It identifies them, in case a new leader replaces them.</param>
 public sealed record Move(string Topic, int Partition, long? From, long? To, int? LeaderEpoch = null)
 {
     internal static Move Of(OffsetMove move) => new(move.Partition.Topic, move.Partition.Partition, move.From, move.To);
