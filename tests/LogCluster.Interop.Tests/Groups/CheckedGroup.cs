@@ -54,7 +54,19 @@ internal sealed class CheckedGroup : IAsyncDisposable
         _log.CheckAllSeen(_sent);
         _log.CheckNoneProcessedAgainAfterItsCommit();
         await UntilAsync(() => _committed.Sum >= _sent.Count, () => $"{_committed.Sum} of {_sent.Count} records were committed");
-        _committed.CheckOnlyGrew();
+        _committed.CheckOnlyGrew(DescribeCommits);
+    }
+
+    private string DescribeCommits(int partition, long from, long to)
+    {
+        var stored = CommitHistory
+            .Read(Bootstrap, Group, Topic, partition)
+            .Where(commit => commit.Offset >= from && commit.Offset <= to)
+            .Select(commit => $"{commit.Offset} at {commit.Time:O}");
+        var reported = _log.CommitsOf(partition)
+            .Where(commit => commit.Offset >= from && commit.Offset <= to)
+            .Select(commit => $"{commit.Offset} by {commit.Member}");
+        return $"The log contains: {string.Join(", ", stored)}. Members other than Java and kcat reported: {string.Join(", ", reported)}.";
     }
 
     /// <summary>Waits until the group has committed the records that the producer sends in this span from now on.</summary>

@@ -14,7 +14,7 @@ internal sealed class CommittedWatch : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
     private readonly SortedDictionary<int, long> _offsets = [];
-    private readonly List<(int Partition, long Before, long After)> _setbacks = [];
+    private readonly List<(int Partition, long Before, long After, DateTime Time)> _setbacks = [];
     private readonly Task _run;
     private int _answers;
 
@@ -43,11 +43,16 @@ internal sealed class CommittedWatch : IAsyncDisposable
         }
     }
 
-    public void CheckOnlyGrew()
+    /// <param name="describe">Describes the commits of a partition between two offsets, for the failure message.</param>
+    public void CheckOnlyGrew(Func<int, long, long, string> describe)
     {
         lock (_lock)
         {
-            Assert.Empty(_setbacks);
+            if (_setbacks is [var (partition, before, after, time), ..])
+                Assert.Fail(
+                    $"The committed offset of partition {partition} decreased from {before} to {after} at {time:O}. "
+                        + describe(partition, after, before)
+                );
             Assert.True(_answers > 20, $"only {_answers} responses arrived");
         }
     }
@@ -83,7 +88,7 @@ internal sealed class CommittedWatch : IAsyncDisposable
             )
             {
                 if (offset < _offsets.GetValueOrDefault(partition))
-                    _setbacks.Add((partition, _offsets[partition], offset));
+                    _setbacks.Add((partition, _offsets[partition], offset, DateTime.UtcNow));
                 _offsets[partition] = offset;
             }
         }

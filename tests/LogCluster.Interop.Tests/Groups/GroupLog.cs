@@ -53,6 +53,12 @@ internal sealed class GroupLog(int partitionCount)
             _commits.Add((timeMs, member, partition, offset));
     }
 
+    public List<(string Member, long Offset)> CommitsOf(int partition)
+    {
+        lock (_lock)
+            return [.. _commits.Where(commit => commit.Partition == partition).Select(commit => (commit.Member, commit.Offset))];
+    }
+
     /// <summary>Parses a line of a member's program: <c>TIME R PARTITION OFFSET VALUE</c> or <c>TIME C PARTITION OFFSET</c>.</summary>
     public void OnLine(string member, string line)
     {
