@@ -49,6 +49,8 @@ public sealed class ShareGroupTests
         await using var worker = new MemberProcess(printed.Enqueue, java, arguments);
 
         Assert.Equal(["poison", "busy"], await Task.Run(() => StockClient.Values(node.Bootstrap, "dlq.jobs", 2)));
+        // Another thread reads the worker's output, so the last line may arrive after the dead letter.
+        await Wait.UntilAsync(() => printed.Count >= 7, () => string.Join('\n', printed));
         Assert.Equal(
             [
                 "busy, attempt 1",
