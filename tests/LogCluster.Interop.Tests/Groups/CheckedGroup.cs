@@ -66,7 +66,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
         var reported = _log.CommitsOf(partition)
             .Where(commit => commit.Offset >= from && commit.Offset <= to)
             .Select(commit => $"{commit.Offset} by {commit.Member}");
-        return $"The log contains: {string.Join(", ", stored)}. Members other than Java and kcat reported: {string.Join(", ", reported)}.";
+        return $"The log contains: {string.Join(", ", stored)}. Members that print commits reported: {string.Join(", ", reported)}.";
     }
 
     /// <summary>Waits until the group has committed the records that the producer sends in this span from now on.</summary>
@@ -151,7 +151,15 @@ internal sealed class CheckedGroup : IAsyncDisposable
 
     private void OnKcatLine(string line) => _log.OnRead("kcat", line.Split(' ')[2]);
 
-    public MemberProcess Java(GroupProtocol protocol = GroupProtocol.Classic) =>
+    /// <summary>Starts a Java member that uses the consumer protocol (KIP-848), and commits synchronously.</summary>
+    public MemberProcess Java()
+    {
+        var (file, arguments) = KafkaTools.Class(Path.Combine(Repository.Clients, "Member.java"), Bootstrap, Topic, Group);
+        return new(line => _log.OnLine("java", line), file, arguments);
+    }
+
+    /// <summary>Starts Kafka's console consumer, which uses the classic protocol, and commits automatically.</summary>
+    public MemberProcess ClassicJava() =>
         new(
             OnJavaLine,
             KafkaTools.Script,
@@ -165,9 +173,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
                 Group,
                 "--from-beginning",
                 "--command-property",
-                protocol == GroupProtocol.Consumer
-                    ? "group.protocol=consumer"
-                    : "partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor",
+                "partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor",
                 "--command-property",
                 "auto.commit.interval.ms=500",
                 "--formatter-property",

@@ -27,14 +27,14 @@ public sealed class ConsumerProtocolTests
     {
         await using var group = await CheckedGroup.StartAsync(cluster.Bootstrap, cluster.ReplicationFactor);
         await using var classic = group.Confluent("classic");
-        await using var classicJava = group.Java();
+        await using var classicJava = group.ClassicJava();
         await group.UntilReadAsync(classicJava, "classic", "java");
 
         await using (group.Confluent("confluent", protocol: GroupProtocol.Consumer))
         {
             await group.UntilStableAsync("classic", "classic", "consumer");
             await classicJava.LeaveAsync();
-            await using var java = group.Java(GroupProtocol.Consumer);
+            await using var java = group.Java();
             await using var platformatic = group.Script("platformatic", "node", "platformatic-member.mjs", "consumer");
             await UntilAllReadAsync(platformatic);
             await cluster.RestartAsync(killed: true);

@@ -39,7 +39,7 @@ public abstract class MixedGroup : IAsyncLifetime
         await group.UntilReadAsync(kcat, "static again");
 
         await Brokers.RestartAsync(killed: true);
-        await using var java = KafkaTools.Missing is null ? group.Java() : null;
+        await using var java = KafkaTools.Missing is null ? group.ClassicJava() : null;
         if (java is not null)
             await group.UntilReadAsync(java, "java");
         await Brokers.RestartAsync(killed: false);
