@@ -49,7 +49,7 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
         await using var cluster = await BrokerCluster.StartAsync();
         var logctl = new Logctl(cluster.Nodes[0].Bootstrap);
         (await logctl.RunAsync("topics create orders --assignment 2:1:3 --config min.insync.replicas=1")).Succeeded();
-        Signals.Send(cluster.Nodes[2].ProcessId, Signals.Pause);
+        cluster.Nodes[2].Pause();
         await cluster.Nodes[1].KillAsync();
 
         using var producer = logctl.Start("produce orders");

@@ -128,8 +128,8 @@ public sealed partial class BrokerProcess : IBrokers
     /// <summary>Waits until the node exits by itself, and returns its exit code.</summary>
     public Task<int> EndAsync() => _process!.EndAsync();
 
-    /// <summary>Sends SIGSTOP, so that the node stands still.</summary>
-    public void Pause() => Signals.Send(ProcessId, Signals.Pause);
+    /// <summary>Sends SIGSTOP. Returns when the node has stopped.</summary>
+    public void Pause() => Signals.PauseAndWait(ProcessId);
 
     /// <summary>Sends SIGCONT.</summary>
     public void Resume() => Signals.Send(ProcessId, Signals.Resume);

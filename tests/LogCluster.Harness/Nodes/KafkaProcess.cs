@@ -71,8 +71,8 @@ public sealed class KafkaProcess : IAsyncDisposable
         return _process.ReadyAsync();
     }
 
-    /// <summary>Sends SIGSTOP, so that the node stands still.</summary>
-    public void Pause() => Signals.Send(_process!.Id, Signals.Pause);
+    /// <summary>Sends SIGSTOP. Returns when the node has stopped.</summary>
+    public void Pause() => Signals.PauseAndWait(_process!.Id);
 
     /// <summary>Sends SIGCONT.</summary>
     public void Resume() => Signals.Send(_process!.Id, Signals.Resume);

@@ -18,6 +18,20 @@ public static partial class Signals
             throw new InvalidOperationException($"signal {signal} did not reach process {processId}");
     }
 
+    /// <summary>
+    /// Sends SIGSTOP, and waits until it takes effect. The kernel stops a process only when it schedules the thread that receives the
+    /// signal. On a busy machine, the other threads can still serve requests until then.
+    /// </summary>
+    public static void PauseAndWait(int processId)
+    {
+        Send(processId, Pause);
+        if (!SpinWait.SpinUntil(IsStopped, Wait.DefaultTimeout))
+            throw new TimeoutException($"process {processId} did not stop after SIGSTOP");
+
+        // The state follows the command name in parentheses. It is T for a stopped process, and t if that process is traced; see proc(5).
+        bool IsStopped() => File.ReadAllText($"/proc/{processId}/stat").Split(") ")[^1][0] is 'T' or 't';
+    }
+
     /// <summary>False if there is no such process.</summary>
     public static bool TrySend(int processId, int signal) => KillProcess(processId, signal) == 0;
 
