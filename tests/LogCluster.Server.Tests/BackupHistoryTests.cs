@@ -13,8 +13,10 @@ namespace LogCluster.Server.Tests;
 /// <summary>
 /// Generates a year of backup rounds that were never repacked, with one record per partition and round: 210,240 packs and 10.5 million
 /// extents. The node and logctl get the heap of a 1 GiB container.
+/// <para>It runs alone, because its small sequential reads take up to 90 times longer when every thread switch waits for a core.</para>
 /// </summary>
 [Trait("Category", "Long")]
+[Trait("Category", "Timing")]
 public sealed class BackupHistoryTests(ITestOutputHelper output) : IDisposable
 {
     private const int PartitionCount = 50;
