@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Effects;
 using LogCluster.Broker.Tests.Gateways;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Node.Records;
 
 namespace LogCluster.Broker.Tests.Producing;
 
@@ -43,6 +44,23 @@ public sealed class OvertakingTests
             Assert.Equal(ErrorCode.None, await SendAsync(connection, 0));
             Assert.Equal(ErrorCode.None, await SendAsync(connection, 1));
         });
+    }
+
+    /// <summary>If it were left to the append, the second batch would be written whenever the follower became the leader first.</summary>
+    [Fact]
+    public void A_follower_rejects_the_second_batch_before_the_append()
+    {
+        using var trial = new Trial([1, 2], []);
+        trial.Cluster.Run(() => trial.PutAsync());
+        var follower = trial.Cluster.Node(2).Replicas!.Partitions.Find("t", 0)!;
+        var rejected = new RejectedBatches(TimeProvider.System);
+
+        rejected.OnResult(Batch(0), follower, ErrorCode.NotLeaderOrFollower);
+
+        Assert.Equal(ErrorCode.NotLeaderOrFollower, rejected.Defer(Batch(1), follower)?.Error);
+        Assert.Null(rejected.Defer(Batch(0), follower));
+
+        static ProducedBatch Batch(int sequence) => new(TopicKey.Named("t"), 0, new(Batches.Idempotent(5, 0, sequence, "a")));
     }
 
     [Fact]

@@ -228,8 +228,8 @@ public sealed class ProduceService(
     {
         if (!call.IsOfClient)
             return Append(call, batch, partition, transaction);
-        if (_rejected.MustDefer(batch, partition) && node.Failpoints.DefersOvertakingBatches)
-            return ProduceResult.Deferred;
+        if (_rejected.Defer(batch, partition) is { } deferred && node.Failpoints.DefersOvertakingBatches)
+            return deferred;
         var result = Append(call, batch, partition, transaction);
         // A partition that has begun to verify a transaction awaits the retry itself.
         var isAwaited = partition is not null && transaction?.VerificationOf(partition.TopicPartition) is not null;

@@ -29,14 +29,18 @@ internal sealed class RejectedBatches(TimeProvider time)
     /// <summary>When the newest entry expires, on the monotonic clock; later appends skip the table.</summary>
     private long _endMs;
 
-    /// <summary>Whether the batch must wait for the retry of an earlier batch.</summary>
-    public bool MustDefer(ProducedBatch batch, Partition? partition) =>
-        HasEntries()
-        && TryRead(batch, out var key, out var sequence)
-        && Find(key) is { } earliest
-        && ProducerSequence.IsAfter(sequence, earliest.Sequence)
-        && partition is { IsLeader: true }
-        && partition.Log.FindProducer(key.ProducerId) is null;
+    /// <summary>Returns the retriable result of a batch that must wait for the retry of an earlier batch, and null for any other.</summary>
+    public ProduceResult? Defer(ProducedBatch batch, Partition? partition)
+    {
+        if (partition is not { IsClosed: false } || !HasEntries() || !TryRead(batch, out var key, out var sequence))
+            return null;
+        if (Find(key) is not { } earliest || !ProducerSequence.IsAfter(sequence, earliest.Sequence))
+            return null;
+        if (partition.Log.FindProducer(key.ProducerId) is not null)
+            return null;
+        // A follower does not leave the rejection to the append, because it may become the leader before the append begins.
+        return partition.IsLeader ? ProduceResult.Deferred : ProduceResult.Refused(ErrorCode.NotLeaderOrFollower);
+    }
 
     /// <summary>Records the outcome of a batch that was not deferred.</summary>
     public void OnResult(ProducedBatch batch, Partition? partition, ErrorCode error)
