@@ -27,7 +27,8 @@ internal sealed class KafkaRun(string scripts, int port, int nodeCount) : Broker
 {
     public override Task StartAsync(IEnumerable<string> properties) => ClusterAsync(["start", Directory, $"{nodeCount}", .. properties]);
 
-    protected override Task StopAsync() => ClusterAsync(["stop", Directory]);
+    /// <summary>Kills the nodes. In a controlled shutdown, the last node may wait minutes for a quorum that has stopped.</summary>
+    protected override Task StopAsync() => ClusterAsync(["kill", Directory]);
 
     private Task ClusterAsync(string[] args) => new Tool("env", [$"PORT={Port}", Path.Combine(scripts, "cluster"), .. args]).RunAsync();
 }
