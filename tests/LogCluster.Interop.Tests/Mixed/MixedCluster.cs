@@ -84,6 +84,28 @@ internal sealed class MixedCluster : IAsyncDisposable
             },
         ]);
         await AllInSyncAsync();
+        await LeadersReadyAsync(Bootstrap);
+    }
+
+    /// <summary>
+    /// Completes when every partition of the new topic is served by its leader. A Kafka node that becomes ready between the first two
+    /// batches of a producer rejects the first and appends the second (KAFKA-15591). librdkafka reports both as delivered.
+    /// </summary>
+    public static Task LeadersReadyAsync(string bootstrap)
+    {
+        return Wait.UntilAsync(AreLeadersReady);
+
+        bool AreLeadersReady()
+        {
+            try
+            {
+                return EndOffsetOf(bootstrap) == 0;
+            }
+            catch (KafkaException)
+            {
+                return false;
+            }
+        }
     }
 
     /// <summary>Completes when all replicas are in sync, according to another node than the one that just started.</summary>

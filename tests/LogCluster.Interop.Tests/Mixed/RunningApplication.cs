@@ -22,6 +22,9 @@ internal sealed class RunningApplication : IAsyncDisposable
     /// <summary>The group membership events that may explain why records were read repeatedly.</summary>
     private readonly ConcurrentQueue<string> _groupEvents = new();
 
+    /// <summary>The log lines about records that librdkafka reported as delivered only because a later batch succeeded.</summary>
+    private readonly ConcurrentQueue<string> _implicitAcknowledgements = new();
+
     /// <summary>For each group, the offsets at which it has read each record.</summary>
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
     private readonly DuplicateChecker _duplicates;
@@ -52,7 +55,7 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     private async Task ProduceAsync(string bootstrap)
     {
-        using var producer = StockClient.Producer(bootstrap, idempotent: true, onIdempotenceLog: _duplicates.OnLog);
+        using var producer = StockClient.Producer(bootstrap, idempotent: true, onIdempotenceLog: OnProducerLog);
         var pending = new List<Task>();
         while (!_stopProducing.IsCancellationRequested)
         {
@@ -117,6 +120,13 @@ internal sealed class RunningApplication : IAsyncDisposable
         }
 
         consumer.Close();
+    }
+
+    private void OnProducerLog(LogMessage log)
+    {
+        _duplicates.OnLog(log);
+        if (log.Facility == "IMPLICITACK")
+            _implicitAcknowledgements.Enqueue(log.Message);
     }
 
     private void OnConsumerLog(GroupProtocol protocol, LogMessage log)
@@ -191,7 +201,12 @@ internal sealed class RunningApplication : IAsyncDisposable
         Assert.Empty(_errors);
         foreach (var (protocol, seen) in _groups)
         {
-            Assert.Empty(Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).Take(10));
+            var missing = Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).ToList();
+            Assert.True(
+                missing.Count == 0,
+                $"The {protocol} group missed {missing.Count} of {Sent} records: {string.Join(", ", missing.Take(10))}. The topic has "
+                    + $"{endOffset} offsets. librdkafka inferred these acknowledgements: {string.Join("; ", _implicitAcknowledgements)}"
+            );
             var repeated = seen.Where(entry => entry.Value.Count > 1 && !IsCausedByKafka(entry.Key, entry.Value))
                 .Select(entry => $"{entry.Key} at offsets {string.Join(" and ", entry.Value)}")
                 .ToList();

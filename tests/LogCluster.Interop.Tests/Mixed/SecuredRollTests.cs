@@ -73,6 +73,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await _files.ApplyUserAsync(All("BROKER"), Allowed);
         await HealthyAsync();
         StockClient.UseLogin(All("CLIENT"), _files.UserLogin);
+        await MixedCluster.LeadersReadyAsync(All("CLIENT"));
         await using var application = new RunningApplication(All("CLIENT")) { MixedNodes = _nodes };
         foreach (var node in _nodes[1..])
         {
@@ -103,6 +104,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await _files.ApplyUserAsync(All("BROKER"), "topic/*", "group/*", "transactional-id/*");
         await _files.LogctlAsync(All("BROKER"), "migrate", "check");
         StockClient.UseLogin(clients, _files.UserLogin);
+        await MixedCluster.LeadersReadyAsync(clients);
         await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer)
         {
             MixedNodes = _nodes,
