@@ -78,6 +78,23 @@ public sealed class PartitionAdministrationVersionsTests
         });
     }
 
+    [Fact]
+    public void Partition_counts_whose_sum_overflows_exceed_the_limit_of_a_request()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            await connection.CreateTopicAsync("u");
+            var request = Grow("t", 3);
+            request.Topics.AddRange(Grow("u", int.MaxValue).Topics);
+
+            var response = await connection.CallAsync(request, version: 3);
+
+            Assert.Equal([ErrorCode.None, ErrorCode.PolicyViolation], response.Results.Select(result => result.ErrorCode));
+        });
+    }
+
     [Theory]
     [ReleasedVersions(ApiKey.ElectLeaders)]
     public void A_leader_that_is_the_preferred_one_needs_no_election(short version)

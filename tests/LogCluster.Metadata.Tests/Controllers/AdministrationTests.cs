@@ -258,6 +258,28 @@ public sealed class AdministrationTests
     }
 
     [Fact]
+    public void Topics_beyond_the_partition_limit_of_a_request_are_not_placed()
+    {
+        var request = new CreateTopicsRequest { ValidateOnly = true };
+        for (var number = 0; number < 200; number++)
+            request.Topics.Add(
+                new()
+                {
+                    Name = $"large{number}",
+                    NumPartitions = 10_000,
+                    ReplicationFactor = 1,
+                }
+            );
+        var bytesBefore = GC.GetAllocatedBytesForCurrentThread();
+
+        var created = _fixture.Run(_fixture.Controller.CreateTopics(request));
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - bytesBefore, 1_000_000, 50_000_000);
+        Assert.Equal(ErrorCode.None, created.Topics[0].ErrorCode);
+        Assert.All(created.Topics.Skip(1), topic => Assert.Equal(ErrorCode.PolicyViolation, topic.ErrorCode));
+    }
+
+    [Fact]
     public void Only_changed_settings_are_written()
     {
         CreateAssigned("t", 1);

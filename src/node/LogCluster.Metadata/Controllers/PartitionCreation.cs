@@ -13,7 +13,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
     private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
-    private int _added;
+    private readonly PartitionBudget _budget = new();
 
     /// <summary>Whether the request copies a topic of a standby's source.</summary>
     public bool IsOfStandby { get; init; }
@@ -79,9 +79,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             );
         }
 
-        if (_added + added > TopicCreation.PartitionsPerRequestMax)
-            return TopicCreation.TooManyPartitions;
-        _added += added;
+        if (_budget.Spend(added) is { } tooMany)
+            return tooMany;
         return wanted.Assignments is null ? PlaceOnBrokers(topic, added) : PlaceAsAssigned(topic, wanted.Assignments);
     }
 

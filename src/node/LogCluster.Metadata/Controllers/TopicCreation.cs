@@ -13,11 +13,6 @@ namespace LogCluster.Metadata.Controllers;
 /// <param name="isOfNode">A node has made the request, so the topics may be those of AMQP queues.</param>
 internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance, OwnerClaims claims, bool isOfNode)
 {
-    /// <summary>The most partitions that one request may create, so that they fit into one batch. Kafka has the same limit.</summary>
-    public const int PartitionsPerRequestMax = 10_000;
-
-    public static readonly Fault TooManyPartitions = new(ErrorCode.PolicyViolation, "Excessively large number of partitions per request.");
-
     private readonly MetadataImage _image = state.Image;
     private readonly ExchangeGraph _exchanges = new(state.Image);
     private readonly ControllerDefaults _defaults = state.Defaults;
@@ -27,7 +22,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     private readonly SortedDictionary<string, string> _collisions = new(StringComparer.Ordinal);
     private readonly SettingsBudget _settings = new();
     private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
-    private int _partitions;
+    private readonly PartitionBudget _budget = new();
 
     /// <summary>Whether the request copies a topic of a standby's source.</summary>
     public bool IsOfStandby { get; init; }
@@ -104,8 +99,6 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var id = Uuid.Random(random);
         if (PartitionsOf(topic, id, placement, out var partitions) is { } noLeader)
             return Reject(topic, noLeader);
-        if (_partitions + placement.Count > PartitionsPerRequestMax)
-            return Reject(topic, TooManyPartitions);
         if (_limits.Check(topic.Name, placement.Count) is { } beyondLimit)
             return Reject(topic, beyondLimit);
         var settings = OverridesOf(topic)
@@ -116,7 +109,6 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var throttled = allowance?.Spend(placement.Count);
         if (throttled is not null)
             return Reject(topic, throttled);
-        _partitions += placement.Count;
         _limits.Add(topic.Name, placement.Count);
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
@@ -146,14 +138,14 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     {
         placement = [];
         if (topic.Assignments.Count > 0)
-            return ManualPlacement(topic, placement);
+            return ManualPlacement(topic, placement) ?? _budget.Spend(placement.Count);
         if (topic.ReplicationFactor is 0 or < -1)
             return new(ErrorCode.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value.");
         if (topic.NumPartitions is 0 or < -1)
             return new(ErrorCode.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.");
         var count = topic.NumPartitions == -1 ? _defaults.PartitionCount : topic.NumPartitions;
-        if (count > PartitionsPerRequestMax)
-            return TooManyPartitions;
+        if (_budget.Spend(count) is { } tooMany)
+            return tooMany;
         var factor = topic.ReplicationFactor == -1 ? _defaults.ReplicationFactor : topic.ReplicationFactor;
         var placer = new ReplicaPlacer(_view, random);
         if (placer.FaultOf(factor) is { } fault)
