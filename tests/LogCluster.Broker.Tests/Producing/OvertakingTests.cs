@@ -46,7 +46,7 @@ public sealed class OvertakingTests
         });
     }
 
-    /// <summary>If it were left to the append, the second batch would be written whenever the follower became the leader first.</summary>
+    /// <summary>The append would accept the second batch if the follower became the leader in the meantime.</summary>
     [Fact]
     public void A_follower_rejects_the_second_batch_before_the_append()
     {

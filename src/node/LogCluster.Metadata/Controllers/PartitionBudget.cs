@@ -12,7 +12,7 @@ internal sealed class PartitionBudget
 
     private int _remaining = PartitionsMax;
 
-    /// <summary>Takes a positive number of partitions from the budget. Returns an error, and takes none, if fewer remain.</summary>
+    /// <summary>Deducts a positive partition count. Returns POLICY_VIOLATION and deducts nothing if it exceeds the budget.</summary>
     public Fault? Spend(int count)
     {
         Invariant.Check(count > 0);

@@ -29,7 +29,7 @@ internal sealed class RejectedBatches(TimeProvider time)
     /// <summary>When the newest entry expires, on the monotonic clock; later appends skip the table.</summary>
     private long _endMs;
 
-    /// <summary>Returns the retriable result of a batch that must wait for the retry of an earlier batch, and null for any other.</summary>
+    /// <summary>Returns a retriable error if the batch must wait for the retry of an earlier batch; otherwise null.</summary>
     public ProduceResult? Defer(ProducedBatch batch, Partition? partition)
     {
         if (partition is not { IsClosed: false } || !HasEntries() || !TryRead(batch, out var key, out var sequence))
