@@ -23,6 +23,8 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
         channel.flow-ok 20 21 active
         channel.close 20 40 code:u text:z class:u method:u
         channel.close-ok 20 41
+        access.request 30 10 realm:z exclusive passive active write read
+        access.request-ok 30 11 ticket:u
         exchange.declare 40 10 ticket:u exchange:z type:z passive durable auto-delete internal no-wait arguments:F
         exchange.declare-ok 40 11
         exchange.delete 40 20 ticket:u exchange:z if-unused no-wait
@@ -120,7 +122,8 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
     public static Method Decode(byte[] payload)
     {
         var reader = new FieldReader(payload);
-        var words = ById.GetValueOrDefault(reader.Number('i')) ?? throw new InvalidDataException("A method is unknown.");
+        var id = reader.Number('i');
+        var words = ById.GetValueOrDefault(id) ?? throw new InvalidDataException($"Method {id & 0xFFFF} of class {id >> 16} is unknown.");
         var (method, bits, bit) = (new Method(words[0], []), 0L, 0);
         foreach (var field in words.Skip(3))
         {

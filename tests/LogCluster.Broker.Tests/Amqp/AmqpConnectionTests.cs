@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using LogCluster.Amqp.Wire;
 using LogCluster.AmqpComparison.Wire;
 using LogCluster.Broker.Tests.Support;
@@ -25,6 +26,23 @@ public sealed class AmqpConnectionTests
             Assert.InRange((broker.World.Now - silentAt).TotalSeconds, 3, 6);
             Assert.Equal(0, other.Client.HeartbeatCount);
         });
+    }
+
+    /// <summary>The fuzzer uses this client, and reports a response that it cannot decode as a fault of the node.</summary>
+    [Fact]
+    public void The_test_client_knows_every_method_of_the_node()
+    {
+        var known = Method.Names.Select(name => (MethodId)BinaryPrimitives.ReadInt32BigEndian(Method.Encode(name)));
+        Assert.Equal(Enum.GetValues<MethodId>().Except([MethodId.None]), known.Order());
+    }
+
+    [Fact]
+    public void The_obsolete_access_request_returns_a_ticket()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+            Assert.Equal("access.request-ok ticket=1", $"{await channel.CallAsync("access.request", "/data")}")
+        );
     }
 
     [Theory]
