@@ -231,7 +231,9 @@ cover: ## Measure unit test line coverage in artifacts/coverage
 ci: ## Run all required pre-merge checks
 	@tests/setup/ci
 
-ci-long: ## Run ci plus the long tests, more seeds, and an hour of request fuzzing on three nodes
+ci-long: ## Run ci plus the long tests, more seeds, and an hour of fuzzing
 	@$(MAKE) --no-print-directory site
 	@LONG=yes SEEDS=$(SEEDS) tests/setup/ci
 	@$(MAKE) --no-print-directory fuzz BUILT=yes SECONDS_TO_FUZZ=3600 ARGS="--nodes 3"
+	@# With --nodes, "make fuzz" omits the decoders.
+	@$(DOTNET) run --no-build -c $(CONFIGURATION) --project tests/LogCluster.Fuzz -- --seconds 600
