@@ -63,10 +63,20 @@ internal sealed class Pipelines : IAsyncDisposable
         if (_java is not null)
             _topic.Read(Java, partitions: 1, countMin: original[0].Count, () => _java.Errors);
         await StopAsync();
-        Assert.Equal(original, _topic.Read(Confluent));
-        Assert.Equal(original, _topic.Read(KafkaJs));
+        AssertExactCopy(original, Confluent);
+        AssertExactCopy(original, KafkaJs, _kafkajs.Errors);
         if (_java is not null)
-            Assert.Equal(original[0], _topic.Read(Java, partitions: 1)[0]);
+            AssertExactCopy([original[0]], Java, _java.Errors);
+    }
+
+    private void AssertExactCopy(IReadOnlyList<IReadOnlyList<string>> original, string topic, string errors = "")
+    {
+        foreach (var (partition, (expected, copy)) in original.Zip(_topic.Read(topic, original.Count)).Index())
+            Assert.True(
+                copy.SequenceEqual(expected),
+                $"{topic}-{partition} differs from record {expected.Zip(copy).TakeWhile(pair => pair.First == pair.Second).Count()} on. "
+                    + $"Of {expected.Count} records, {expected.Except(copy).Count()} are missing, and the copy has {copy.Count}.\n{errors}"
+            );
     }
 
     private async Task StopAsync()
