@@ -6,20 +6,21 @@ namespace LogCluster.LoadGenerator;
 
 /// <summary>
 /// Fills the page cache, so that brokers reuse pages of other files. A virtual machine may have returned its free pages to the host. Then
-/// the next use of each page costs several times the write itself, which would only hit the first broker. Disposing deletes the file.
+/// the next use of each page costs several times the write itself, which would only hit the first broker. Disposing frees the pages.
 /// </summary>
 internal sealed partial class PageCache : IDisposable
 {
     private const int ChunkBytes = 4 * 1024 * 1024;
     private const long FreeBytesMax = 400L * 1024 * 1024;
-    private readonly FileStream _file = new(
-        Path.GetTempFileName(),
-        FileMode.Open,
-        FileAccess.Write,
-        FileShare.None,
-        bufferSize: 0,
-        FileOptions.DeleteOnClose
-    );
+    private readonly FileStream _file;
+
+    public PageCache()
+    {
+        var path = Path.GetTempFileName();
+        _file = new(path, FileMode.Open, FileAccess.Write, FileShare.None, bufferSize: 0);
+        // The file can grow as large as the memory. Without a name, it does not outlive a benchmark that is killed.
+        File.Delete(path);
+    }
 
     public void Fill()
     {
