@@ -5,29 +5,36 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.LoadGenerator;
 
 /// <summary>
-/// Fills the page cache, so that brokers reuse pages of other files. A virtual machine may have returned its free pages to the host. Then
-/// the next use of each page costs several times the write itself, which would only hit the first broker. Disposing frees the pages.
+/// Controls the page cache, so that all brokers pay the same for memory. A virtual machine may return its free pages to the host. The next
+/// use of such a page costs up to ten times as much as writing it, and which broker gets these pages is a matter of chance. An instance
+/// occupies pages by reading a sparse file, which requires no disk space. Disposing frees the pages.
 /// </summary>
 internal sealed partial class PageCache : IDisposable
 {
     private const int ChunkBytes = 4 * 1024 * 1024;
     private const long FreeBytesMax = 400L * 1024 * 1024;
-    private readonly FileStream _file;
 
-    public PageCache()
-    {
-        var path = Path.GetTempFileName();
-        _file = new(path, FileMode.Open, FileAccess.Write, FileShare.None, bufferSize: 0);
-        // The file can grow as large as the memory. Without a name, it does not outlive a benchmark that is killed.
-        File.Delete(path);
-    }
+    /// <summary>More than a broker writes in one round of the report.</summary>
+    private const long PrefaultBytes = 2L * 1024 * 1024 * 1024;
 
-    public void Fill()
+    private readonly FileStream _file = new(
+        Path.GetTempFileName(),
+        FileMode.Open,
+        FileAccess.ReadWrite,
+        FileShare.None,
+        bufferSize: 0,
+        FileOptions.DeleteOnClose
+    );
+
+    /// <summary>Occupies all free memory, so that brokers reuse these pages during a long measurement.</summary>
+    public void Fill() => Occupy(Memory("MemTotal"));
+
+    /// <summary>Prepares a short measurement: flushes, and then uses and frees the pages that the kernel will allocate next.</summary>
+    public static void Prefault()
     {
-        var chunk = new byte[ChunkBytes];
-        while (Memory("MemFree") > FreeBytesMax && _file.Length < Memory("MemTotal"))
-            _file.Write(chunk);
-        _file.Flush(flushToDisk: true);
+        Flush();
+        using var cache = new PageCache();
+        cache.Occupy(PrefaultBytes);
     }
 
     /// <summary>Evicts the log of a partition below a directory, so that its next reader must wait for the disk.</summary>
@@ -55,6 +62,14 @@ internal sealed partial class PageCache : IDisposable
     /// <param name="length">0 for the whole file.</param>
     [LibraryImport("libc", EntryPoint = "posix_fadvise")]
     private static partial int Advise(SafeFileHandle file, long offset, long length, int advice);
+
+    private void Occupy(long bytesMax)
+    {
+        var chunk = new byte[ChunkBytes];
+        _file.SetLength(bytesMax);
+        while (Memory("MemFree") > FreeBytesMax && _file.Position + ChunkBytes <= bytesMax)
+            _file.ReadExactly(chunk);
+    }
 
     private static long Memory(string name)
     {

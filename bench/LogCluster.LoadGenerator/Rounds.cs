@@ -15,7 +15,10 @@ internal static class Rounds
         for (var round = 0; round < count; round++)
         {
             foreach (var index in Enumerable.Range(round, brokers.Count).Select(turn => turn % brokers.Count))
+            {
+                PageCache.Prefault();
                 rounds[index].Add(await measure(brokers[index], round + 1));
+            }
         }
 
         return rounds;

@@ -61,6 +61,7 @@ internal static class Suite
     /// <summary>Starts a stopped broker. Returns the time to its first acknowledged record, and its memory after a pause.</summary>
     public static async Task<(double StartupMs, double ResidentMegabytes)> StartIdleAsync(Broker broker)
     {
+        PageCache.Prefault();
         var startup = await FirstProduce.TimeAsync(broker.Launch, broker.Port);
         await Task.Delay(IdleTime);
         return (startup.TotalMilliseconds, broker.Figures.ResidentMegabytes);
