@@ -148,8 +148,17 @@ public sealed class SaslTests : IAsyncLifetime
         await Task.WhenAll(strangers.Select(AssertClosedAsync));
         strangers.ForEach(stranger => stranger.Dispose());
 
-        static async Task AssertClosedAsync(TcpClient client) =>
-            Assert.Equal(0, await client.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(Wait.DefaultTimeout));
+        static async Task AssertClosedAsync(TcpClient client)
+        {
+            try
+            {
+                Assert.Equal(0, await client.Client.ReceiveAsync(new byte[1]).WaitAsync(Wait.DefaultTimeout));
+            }
+            catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionReset)
+            {
+                // TCP resets a connection that the server closes before it has read the frame size.
+            }
+        }
     }
 
     [Fact]
