@@ -29,7 +29,7 @@ public static class SupportedFeatures
     /// The LogCluster feature that gates formats which older releases would misread. Kafka rejects unknown features, so the level is stored
     /// in a tagged field that only LogCluster tools see.
     /// </summary>
-    public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, (short)ReleaseLevel.V012);
+    public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, (short)ReleaseLevel.V013);
 
     /// <summary>The Kafka features in <see cref="All"/>, followed by the LogCluster feature <see cref="Own"/>.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> WithOwn { get; } = [.. All, Own];
@@ -52,4 +52,7 @@ public enum ReleaseLevel : short
 
     /// <summary>Release 0.12, which adds the exchanges and groups of RocketMQ clients.</summary>
     V012 = 3,
+
+    /// <summary>Release 0.13, which stores whether a replication setting is a default or the operator's choice.</summary>
+    V013 = 4,
 }

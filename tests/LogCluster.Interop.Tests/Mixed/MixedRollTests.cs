@@ -103,7 +103,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
             await Wait.ForAsync(() => LevelAsync(each, "logcluster.version"), level => level == 2);
         var node = cluster.Nodes[0];
         await Logctl(node, FinalizeOwn).RunAsync();
-        await Wait.ForAsync(() => LevelAsync(node, "logcluster.version"), level => level == 3);
+        await Wait.ForAsync(() => LevelAsync(node, "logcluster.version"), level => level == 4);
         Assert.Equal(32, await LevelAsync(node, "metadata.version"));
 
         await Logctl(node, $"backup start {Directory.CreateDirectory($"{node.DataDirectory}-backup").FullName}").RunAsync();
