@@ -9,7 +9,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, rocketmq, "
-        + "amqp-limits, amqp-transactions, transactions, unflushed-offsets, durability, outages, clocks, "
+        + "amqp-limits, amqp-transactions, transactions, durability, outages, clocks, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup, standby or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -23,7 +23,6 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         ("transactions", 5),
         ("durability", 10),
         ("power", 20),
-        ("unflushed-offsets", 40),
         ("consumers", 20),
         ("queues", 20),
         ("exchanges", 20),

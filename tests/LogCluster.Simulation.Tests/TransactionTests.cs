@@ -19,9 +19,6 @@ public sealed class TransactionTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public void Unflushed_offsets_survive_failovers_and_partitions() => CleanRuns.Sweep("unflushed-offsets", 12);
-
-    [Fact]
     public void A_seed_with_transactions_replays_to_the_same_trace() => CleanRuns.AssertReplays("transactions", 17);
 
     [Theory]

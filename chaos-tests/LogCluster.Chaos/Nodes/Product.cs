@@ -38,11 +38,7 @@ internal sealed class KafkaProduct() : Product("Apache Kafka", stopExitCode: 143
     private static string WriteProperties(string directory, string[] settings)
     {
         var path = Path.Combine(directory, "server.properties");
-        // Kafka has no journal. To keep the same promise, it flushes each append.
-        File.WriteAllLines(
-            path,
-            settings.Select(setting => setting == "log.flush.policy=group" ? "log.flush.interval.messages=1" : setting)
-        );
+        File.WriteAllLines(path, settings);
         return path;
     }
 }

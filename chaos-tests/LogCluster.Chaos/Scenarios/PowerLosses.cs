@@ -6,10 +6,7 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal class PowerLosses : Scenario
 {
-    public override string Summary =>
-        "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.messages=1.";
-
-    public override string[] Settings => ["log.flush.interval.messages=1"];
+    public override string Summary => "Nodes lose power, alone or all at once, and with it everything that they did not flush.";
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {
@@ -19,10 +16,9 @@ internal class PowerLosses : Scenario
     }
 }
 
-internal sealed class JournaledPowerLosses : PowerLosses
+internal sealed class UnjournaledPowerLosses : PowerLosses
 {
-    public override string Summary =>
-        "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.policy=group.";
+    public override string Summary => base.Summary + " They flush each append, as Kafka can, instead of using the journal.";
 
-    public override string[] Settings => ["log.flush.policy=group"];
+    public override string[] Settings => ["log.flush.policy=async", "log.flush.interval.messages=1"];
 }

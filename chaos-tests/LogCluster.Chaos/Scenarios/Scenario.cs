@@ -14,7 +14,7 @@ internal abstract class Scenario
         new Partitions(),
         new Disks(),
         new PowerLosses(),
-        new JournaledPowerLosses(),
+        new UnjournaledPowerLosses(),
         new LoopDevices(),
         new DamagedFiles(),
         new Clocks(),

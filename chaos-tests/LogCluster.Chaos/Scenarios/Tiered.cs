@@ -15,7 +15,7 @@ internal sealed class Tiered : Scenario
     public override string[] Launcher => MinioProcess.WithCredentials;
 
     public override string[] Settings =>
-        ["log.flush.policy=group", "remote.log.manager.task.interval.ms=1000", "rlmm.config.remote.log.metadata.topic.num.partitions=3"];
+        ["remote.log.manager.task.interval.ms=1000", "rlmm.config.remote.log.metadata.topic.num.partitions=3"];
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {

@@ -117,7 +117,4 @@ public readonly record struct TransactionMarker(long ProducerId, short ProducerE
 {
     /// <summary>The start time of the transaction; -1 if the sender does not name it. It is not stored.</summary>
     public long StartedMs { get; init; } = -1;
-
-    /// <summary>Whether a group coordinator may acknowledge the marker without a flush (decision 0015).</summary>
-    public bool MaySkipFlush { get; init; }
 }

@@ -17,10 +17,11 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     /// <summary>The reply that a later command will resolve, if any. When it is set, the host ignores <see cref="Reply"/>.</summary>
     public DeferredReply<TReply>? Deferred { get; init; }
 
-    /// <summary>
-    /// Replies to earlier commands that this decision resolves, in order. They wait for the same offset as its own reply.
-    /// </summary>
+    /// <summary>Replies to earlier commands that this decision resolves, in order.</summary>
     public IReadOnlyList<DeferredReply>? Resolved { get; init; }
+
+    /// <summary>The high watermark that <see cref="Resolved"/> wait for. If null, they wait as long as the decision's own reply.</summary>
+    public long? ResolvedDependOnOffset { get; init; }
 
     /// <summary>
     /// The transaction that the records belong to, or that this decision ends. Only a command with a batch of its own may set it.
@@ -37,7 +38,7 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     public static implicit operator Decision<TReply>(TReply reply) => new([], reply);
 
     /// <summary>This decision without its typed reply, for the host to execute.</summary>
-    internal Decision WithoutReply => new(Records, DependsOnOffset, Deferred, Resolved, Transaction, Committed);
+    internal Decision WithoutReply => new(Records, DependsOnOffset, Deferred, Resolved, ResolvedDependOnOffset, Transaction, Committed);
 }
 
 /// <summary>The untyped part of a decision, which the host executes: everything except the reply.</summary>
@@ -46,6 +47,7 @@ internal readonly record struct Decision(
     long? DependsOnOffset,
     DeferredReply? Deferred,
     IReadOnlyList<DeferredReply>? Resolved,
+    long? ResolvedDependOnOffset,
     TransactionPart? Transaction,
     Action? Committed
 );
@@ -54,11 +56,7 @@ internal readonly record struct Decision(
 /// The part of a producer's transaction that a decision writes (KIP-98): records, which stay pending, or the marker that ends the
 /// transaction here.
 /// </summary>
-public readonly record struct TransactionPart(long ProducerId, short ProducerEpoch, EndTransactionMarker? Marker = null)
-{
-    /// <summary>The headers of the marker's control record; null for none.</summary>
-    public IReadOnlyList<RecordHeader>? MarkerHeaders { get; init; }
-}
+public readonly record struct TransactionPart(long ProducerId, short ProducerEpoch, EndTransactionMarker? Marker = null);
 
 /// <summary>A record that a command decides to write: a key and a value, either of which may be null.</summary>
 public readonly record struct StateRecord(ReadOnlyMemory<byte>? Key, ReadOnlyMemory<byte>? Value)

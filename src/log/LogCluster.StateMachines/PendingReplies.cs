@@ -29,7 +29,7 @@ internal sealed class PendingReplies
             Invariant.Check(reply.IsResolved);
             // A reply that is no longer open belongs to a command that has failed already.
             if (Remove(reply))
-                Park(afterOffset, reply.Complete);
+                Park(decision.ResolvedDependOnOffset ?? afterOffset, reply.Complete);
         }
 
         if (decision.Committed is { } committed)

@@ -462,7 +462,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         if (decision.Transaction is { Marker: { } marker } ended)
         {
             _machine.ApplyMarker(new AppliedMarker(_baseOffset, ended.ProducerId, marker.IsCommit));
-            marker.AppendTo(_batch, ended.ProducerId, ended.ProducerEpoch, _timers.WallClockMs, ended.MarkerHeaders);
+            marker.AppendTo(_batch, ended.ProducerId, ended.ProducerEpoch, _timers.WallClockMs);
         }
 
         if (decision.Deferred is { } deferred)

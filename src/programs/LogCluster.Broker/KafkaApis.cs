@@ -192,14 +192,7 @@ internal sealed class KafkaApis(
             new InitProducerIdHandler(transactions.Coordinator, transactions.ProducerIds),
             new AddPartitionsToTxnHandler(transactions.Coordinator, _metadata, runtime.Budgets.InterBroker),
             new AddOffsetsToTxnHandler(transactions.Coordinator, services.OffsetsTopic),
-            new TxnOffsetCommitHandler(
-                replicas.Groups.Coordinator,
-                transactions.Verifier,
-                replicas.Partitions.Durable,
-                _metadata,
-                replicas.Live,
-                runtime.Failpoints
-            ),
+            new TxnOffsetCommitHandler(replicas.Groups.Coordinator, transactions.Verifier, _metadata, replicas.Live),
             new EndTxnHandler(transactions.Coordinator),
             new WriteTxnMarkersHandler(transactions.Markers, runtime.Budgets.InterBroker),
             new DescribeTransactionsHandler(transactions.Coordinator),

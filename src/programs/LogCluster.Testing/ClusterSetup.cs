@@ -116,6 +116,8 @@ internal sealed class ClusterSetup
 
         foreach (var (key, value) in Defaults())
             settings.TryAdd(key, $"{value}");
+        // The data of a test does not outlive the machine, so flushes would only slow it down.
+        settings.TryAdd("log.flush.policy", "async");
         return NodeConfig.TryCreate(
             settings.Select(setting => new ConfigValue(
                 setting.Key,

@@ -195,7 +195,7 @@ public sealed class AmqpRestartTests
 
         int CountBatches(bool confirms)
         {
-            using var cluster = AmqpNodes.Three();
+            using var cluster = AmqpNodes.Three(("log.flush.policy", "async"));
             cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
             var leader = cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
             cluster.RunAmqp(leader, async first =>

@@ -72,7 +72,7 @@ public sealed class TransactionTests
                 }
 
                 // The first commits also create the transaction topic and a producer id.
-                Assert.Equal(Enumerable.Repeat(4, CommitCount / 2), flushCounts.TakeLast(CommitCount / 2));
+                Assert.Equal(Enumerable.Repeat(5, CommitCount / 2), flushCounts.TakeLast(CommitCount / 2));
             }
         );
 

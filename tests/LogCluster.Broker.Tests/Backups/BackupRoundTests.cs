@@ -263,7 +263,7 @@ public sealed class BackupRoundTests
         var beforeMs = 0L;
         cluster.Run(async () =>
         {
-            await cluster.CreatePlainAsync(("internal.segment.bytes", null));
+            await cluster.CreatePlainAsync(("internal.segment.bytes", null), ("flush.policy", "async"));
             await cluster.FillAsync(0, 100);
             beforeMs = await cluster.BackUpAsync();
         });

@@ -59,7 +59,7 @@ internal static class LogEffects
             new("log.flush.interval.messages", "1", Flushes(Trial.LogPath, seconds: 0), true),
             new("log.flush.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
             new("log.flush.scheduler.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
-            new("log.flush.policy", "group", Flushes("/data/journal-", seconds: 0), true),
+            new("log.flush.policy", "async", Flushes("/data/journal-", seconds: 0), false),
             new("log.cleanup.policy", "compact", Compacts(), true, Compacted[1..]),
             new("log.cleaner.enable", "false", Compacts(), false, Compacted),
             new("log.cleaner.threads", "0", Compacts(), false, Compacted),

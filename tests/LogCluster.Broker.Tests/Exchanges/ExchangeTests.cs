@@ -372,7 +372,7 @@ public sealed class ExchangeTests : IDisposable
     [Fact]
     public void A_source_that_loses_its_tail_gives_the_new_records_at_those_offsets()
     {
-        _node.Create("source");
+        _node.Create("source", ("flush.policy", "async"));
         _node.Produce("source", Message("kept"));
         var loseTail = _node.MarkTail("source");
         _node.Produce("source", Message("lost"));

@@ -55,7 +55,7 @@ public sealed class OutOfHandlesTests
         using var broker = new TestBroker(Config);
         broker.Run(async connection =>
         {
-            await connection.CreateTopicAsync("t", 1, file == "journal-" ? ("flush.policy", "group") : ("flush.messages", "1"));
+            await connection.CreateTopicAsync("t", 1, file == "journal-" ? [] : [("flush.policy", "async"), ("flush.messages", "1")]);
             broker.Machine.Disk.Faults.WithoutHandle = path => path.Contains(file, StringComparison.Ordinal);
             Assert.NotEqual(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of("a"))).ErrorCode);
             broker.Machine.Disk.Allow();

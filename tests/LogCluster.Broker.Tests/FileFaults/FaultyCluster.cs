@@ -21,6 +21,7 @@ internal sealed class FaultyCluster
 
     private static readonly (string Key, string Value)[] Settings =
     [
+        ("log.flush.policy", "async"),
         ("log.initial.task.delay.ms", "300"),
         ("log.retention.check.interval.ms", "1500"),
         ("log.flush.offset.checkpoint.interval.ms", "700"),

@@ -76,6 +76,7 @@ public sealed class BrokerTroubleTests : IDisposable
     [InlineData(false)]
     public void New_jobs_at_the_offsets_of_lost_ones_are_delivered(bool comeBeforeTheLoad)
     {
+        _node.Configure(ConfigResource.TopicType, Worker.Topic, ("flush.policy", "async"));
         Put("open", "done");
         var loseTail = _node.MarkTail(Worker.Topic);
         Put("done", "done", "lost");

@@ -8,10 +8,10 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Internal state is flushed before its acknowledgement if, and only if, a durable topic may depend on it.</summary>
+/// <summary>Nodes with flush.policy=async flush internal state before its acknowledgement only if a durable topic may depend on it.</summary>
 public sealed class DurableStateTests : IDisposable
 {
-    private readonly MessageBroker _node = new(("errors.deadletterqueue.auto.create.topics.enable", "true"));
+    private readonly MessageBroker _node = new(("log.flush.policy", "async"), ("errors.deadletterqueue.auto.create.topics.enable", "true"));
 
     public DurableStateTests() => _node.Create("unrelated", ("flush.policy", "group"));
 
@@ -23,7 +23,7 @@ public sealed class DurableStateTests : IDisposable
     [MemberData(nameof(Policies))]
     public void Committed_offsets_are_flushed_on_every_replica(string policy, bool isFlushed)
     {
-        using var cluster = TestCluster.Combined(3, ("offsets.topic.num.partitions", "1"));
+        using var cluster = TestCluster.Combined(3, ("log.flush.policy", "async"), ("offsets.topic.num.partitions", "1"));
         cluster.Run(1, async connection =>
         {
             await connection.FindCoordinatorAsync("g");
@@ -63,7 +63,7 @@ public sealed class DurableStateTests : IDisposable
     [InlineData(true)]
     public void The_first_durable_topic_flushes_earlier_generations_and_producer_epochs(bool usesAmqp)
     {
-        using var broker = AmqpNodes.One();
+        using var broker = AmqpNodes.One(("log.flush.policy", "async"));
         broker.Run(async connection =>
         {
             if (usesAmqp)

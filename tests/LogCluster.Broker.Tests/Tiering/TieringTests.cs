@@ -294,7 +294,11 @@ public sealed class TieringTests
         cluster.Bucket.Faults = (_, _) => BucketFault.None;
         cluster.Run(1, async connection =>
         {
-            await cluster.UntilAsync(() => Enumerable.Range(1, 3).All(node => cluster.LogOf(node).SegmentCount == 1), seconds: 60);
+            // After a recovery, a follower's segments may begin at other offsets, so one of them reaches into the leader's active segment.
+            await cluster.UntilAsync(
+                () => Enumerable.Range(1, 3).All(node => cluster.LogOf(node).SegmentCount <= (node == cluster.Leader() ? 1 : 2)),
+                seconds: 60
+            );
             Assert.Equal(ValuesOf(0, 120), await cluster.ReadAsync());
             await connection.DeleteTopicAsync(Name);
             await cluster.UntilAsync(() => cluster.Bucket.Objects.Count + cluster.Bucket.UnfinishedPuts.Count == 0, seconds: 60);

@@ -20,17 +20,16 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     {
         var excluded = Enum.GetValues<ClusterFault>()
             .Where(fault => fault == ClusterFault.ClockJump ? !clocksJump : weather == AmqpWeather.Calm);
-        return MessageScenario.Create(
-            world,
-            probe,
+        var plan = MessageScenario.Plan(
+            world.Random,
             [ForeignTopic],
             [.. excluded],
             ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),
             ("amqp.keep.ms", trims ? "0" : "-1"),
             // Only sealed segments lose the finished messages behind an open one.
-            ("log.roll.ms", trims ? "300" : "604800000"),
-            ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
+            ("log.roll.ms", trims ? "300" : "604800000")
         );
+        return MessageScenario.Create(world, probe, weather == AmqpWeather.Unflushed ? plan.WithAsyncNodes() : plan);
     }
 
     protected sealed override async Task RunAsync()

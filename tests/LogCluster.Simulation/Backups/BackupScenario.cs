@@ -71,7 +71,6 @@ public static class BackupScenario
             ("amqp.keep.ms", "0"),
             ("log.roll.ms", "1500"),
             ("log.cleaner.backoff.ms", "500"),
-            ("log.flush.interval.messages", "1"),
             ("logcluster.backup.url", Address),
             ("logcluster.backup.lag.ms", "3000"),
             ("logcluster.backup.retention.ms", "6000")

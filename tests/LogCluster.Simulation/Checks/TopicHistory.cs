@@ -91,8 +91,11 @@ public sealed record TopicPlan(
     /// <summary>cleanup.policy=compact</summary>
     public bool IsCompacted { get; init; }
 
-    /// <summary>flush.policy=group</summary>
+    /// <summary>Whether the topic has flush.policy=group, by default or through <see cref="FlushPolicy"/>.</summary>
     public bool FlushesInGroups { get; init; }
+
+    /// <summary>flush.policy; null leaves the policy of the nodes.</summary>
+    public string? FlushPolicy { get; init; }
 
     /// <summary>An acknowledged record is durable when so many follow, itself included; null if it may never be.</summary>
     public int? DurableAfter => FlushesInGroups ? 1 : FlushMessages;
@@ -116,8 +119,8 @@ public sealed record TopicPlan(
         yield return ("file.delete.delay.ms", "2000");
         if (FlushMessages is { } messages)
             yield return ("flush.messages", $"{messages}");
-        if (FlushesInGroups)
-            yield return ("flush.policy", "group");
+        if (FlushPolicy is { } policy)
+            yield return ("flush.policy", policy);
         if (MinInSyncReplicas is { } replicas)
             yield return ("min.insync.replicas", $"{replicas}");
         if (ElectsUnclean)

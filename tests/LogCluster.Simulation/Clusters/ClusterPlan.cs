@@ -33,7 +33,7 @@ internal sealed record ClusterPlan(
     /// <summary>The prefix of the host names and the cluster id, which distinguishes a second cluster in the same world.</summary>
     public string Site { get; init; } = "";
 
-    /// <summary>True if the journal makes records durable (flush.policy=group), and not a flush for each append.</summary>
+    /// <summary>True if the nodes have the default flush policy, group; otherwise they have async.</summary>
     public bool FlushesInGroups { get; init; }
 
     /// <summary>The faults that may happen. The last ones need a special cluster.</summary>
@@ -68,13 +68,15 @@ internal sealed record ClusterPlan(
             ("transaction.state.log.min.isr", $"{Math.Min(2, Roles.Count)}"),
             ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
             ("min.insync.replicas", $"{Math.Min(2, Roles.Count)}"),
-            ("log.flush.interval.messages", FlushesAll && !FlushesInGroups ? "1" : $"{long.MaxValue}"),
-            ("log.flush.policy", FlushesInGroups ? "group" : "async"),
+            .. FlushSettings,
             ("max.incremental.fetch.session.cache.slots", $"{FetchSessions}"),
             .. MoreSettings,
         ];
 
-    /// <summary>A cluster whose topics have flush.policy=group. Most of its faults take what is not durable.</summary>
+    private IReadOnlyList<(string Key, string Value)> FlushSettings =>
+        FlushesInGroups ? [] : [("log.flush.policy", "async"), ("log.flush.interval.messages", FlushesAll ? "1" : $"{long.MaxValue}")];
+
+    /// <summary>A cluster with the default flush policy. Most of its faults take what is not durable.</summary>
     public static ClusterPlan WithJournal(Random random) =>
         Of(random, inGroups: true) with
         {
@@ -148,8 +150,8 @@ internal sealed record ClusterPlan(
             inGroups: random.Next(6) switch
             {
                 0 => false,
-                1 => true,
-                _ => null,
+                1 or 2 => null,
+                _ => true,
             }
         );
 
@@ -191,6 +193,15 @@ internal sealed record ClusterPlan(
             FlushesInGroups = inGroups == true,
         };
     }
+
+    /// <summary>Gives the nodes flush.policy=async, and the planned topics flush.policy=group.</summary>
+    public ClusterPlan WithAsyncNodes() =>
+        this with
+        {
+            FlushesAll = false,
+            FlushesInGroups = false,
+            Topics = [.. Topics.Select(topic => topic with { FlushesInGroups = true, FlushPolicy = "group" })],
+        };
 
     public ClusterPlan WithGateways() => this with { MoreSettings = [.. MoreSettings, .. ClusterNodes.WithGateway] };
 

@@ -49,16 +49,18 @@ public static class GroupScenario
     private static void Run(SimulatedWorld world, ClusterHistory history, List<GroupHistory> groups, GroupBug? bug)
     {
         var plan = GroupPlan.Of(world.Random, mayLosePower: bug is null);
-        var flush = plan.FlushesCommits ? "1" : $"{long.MaxValue}";
+        (string, string)[] flush = plan.FlushesCommits ? [] : [("log.flush.policy", "async")];
         var broker = SimulatedBroker.Standalone(
             world,
             history,
             bug?.OnDisk?.Invoke(),
             bug?.Probe,
-            ("log.flush.interval.messages", flush),
-            ("offsets.topic.num.partitions", "3"),
-            ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"),
-            ("offsets.retention.check.interval.ms", $"{(int)RetentionCheck.TotalMilliseconds}")
+            [
+                .. flush,
+                ("offsets.topic.num.partitions", "3"),
+                ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"),
+                ("offsets.retention.check.interval.ms", $"{(int)RetentionCheck.TotalMilliseconds}"),
+            ]
         );
         var workload = new Workload(world, history, [new PeerAddress(broker.Machine.Name, SimulatedBroker.Port)]);
         var nemesis = new Nemesis(world, broker, workload, plan.Broker);

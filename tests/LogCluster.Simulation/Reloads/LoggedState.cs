@@ -60,14 +60,7 @@ internal static class LoggedState
 
     public static StateFields OfTransactions(TransactionTable table)
     {
-        var fields = new StateFields(
-            "Waiting",
-            "SeenOpenAtMs",
-            nameof(TransactionEntry.Unmarked),
-            nameof(TransactionEntry.HasSeenEnd),
-            nameof(TransactionEntry.UnflushedPartitions),
-            nameof(TransactionEntry.UnflushedTopics)
-        );
+        var fields = new StateFields("Waiting", "SeenOpenAtMs", nameof(TransactionEntry.Unmarked));
         foreach (var entry in table.All)
             fields.Add($"transactional id {entry.Transaction.Id}", entry);
         return fields;

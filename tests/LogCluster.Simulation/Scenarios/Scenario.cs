@@ -45,7 +45,6 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("gateway", (seed, _, keepTrace) => GatewayScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionBugList.Names]),
         new("power", PowerFailureScenario.Run, [.. PowerFailureScenario.Bugs]),
-        new("unflushed-offsets", (seed, _, keepTrace) => UnflushedOffsetsScenario.Run(seed, keepTrace), []),
         new("durability", DurabilityScenario.Run, [.. DurabilityBugList.Names]),
         new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Bugs]),

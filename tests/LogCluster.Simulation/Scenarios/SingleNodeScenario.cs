@@ -109,11 +109,11 @@ public sealed record ScenarioPlan(
 
     private static TopicPlan Topic(string name, Random random, bool isStable)
     {
-        var flushes = random.Next(4);
+        var flushes = random.Next(6);
         int? flushMessages = flushes switch
         {
             0 => 1,
-            2 => random.Next(2, 12),
+            1 => random.Next(2, 12),
             _ => null,
         };
         long? retentionBytes = isStable && random.Next(4) == 0 ? random.Next(4_000, 20_000) : null;
@@ -130,7 +130,8 @@ public sealed record ScenarioPlan(
             isStable
         )
         {
-            FlushesInGroups = flushes == 1,
+            FlushesInGroups = flushes > 2,
+            FlushPolicy = flushes > 2 ? null : "async",
         };
     }
 }

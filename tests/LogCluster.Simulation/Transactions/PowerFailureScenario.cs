@@ -6,29 +6,23 @@ using LogCluster.Simulation.Scenarios;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// Runs the transaction workload with mixed flush policies under cluster-wide power failures. Only the data topic is durable; the brokers
-/// and the internal topics keep the default policy. Every acknowledged transaction and offset commit must survive.
+/// Runs the transaction workload under cluster-wide power failures. Half of the seeds have the default settings. In the others, the nodes
+/// have flush.policy=async, and only the data topic is durable. Every acknowledged transaction and offset commit must survive.
 /// </summary>
 public static class PowerFailureScenario
 {
-    /// <summary>The injected bugs, each with the internal topic whose flushes it drops.</summary>
-    private static readonly SortedDictionary<string, SystemTopic> Unflushed = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
-        ["offsets-not-flushed"] = SystemTopic.Offsets,
-        ["transaction-state-not-flushed"] = SystemTopic.Transactions,
+        ["acknowledges-from-memory-by-default"] = new() { Settings = [("log.flush.policy", "async")] },
+        ["offsets-not-flushed"] = DropFlushes(SystemTopic.Offsets),
+        ["transaction-state-not-flushed"] = DropFlushes(SystemTopic.Transactions),
     };
 
-    public static IEnumerable<string> Bugs => Unflushed.Keys;
+    public static IEnumerable<string> Bugs => All.Keys;
 
     /// <summary>Runs one seed, with one of the <see cref="Bugs"/> or with none.</summary>
     public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
-        TransactionScenario.Run(
-            seed,
-            Plan,
-            bug is null ? ClusterBug.None : DropFlushes(Unflushed[bug]),
-            checksReloads: bug is null,
-            keepTrace
-        );
+        TransactionScenario.Run(seed, Plan, bug is null ? ClusterBug.None : All[bug], checksReloads: bug is null, keepTrace);
 
     private static ClusterBug DropFlushes(SystemTopic topic) =>
         new() { OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))) };
@@ -36,13 +30,11 @@ public static class PowerFailureScenario
     private static TransactionPlan Plan(Random random)
     {
         var plan = TransactionPlan.Of(random, nodes: random.Next(2) == 0 ? 3 : 1);
-        var topic = plan.Cluster.Topics[0];
+        var cluster = random.Next(2) == 0 ? plan.Cluster : plan.Cluster.WithAsyncNodes();
         return plan with
         {
-            Cluster = plan.Cluster with
+            Cluster = cluster with
             {
-                FlushesAll = false,
-                Topics = [random.Next(4) == 0 ? topic : topic with { FlushMessages = null, FlushesInGroups = true }],
                 Faults =
                 [
                     ClusterFault.PowerLossOfAll,

@@ -45,15 +45,8 @@ public static class TransactionBugList
         ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostRules = new SkipsReplay() }),
         ["some-markers-are-never-sent"] = new() { Probe = _ => new NodeProbe { Markers = sender => new SendsSome(sender) } },
         ["late-batches-begin-a-transaction"] = new() { Settings = [("transaction.partition.verification.enable", "false")] },
-        ["late-offsets-begin-a-transaction"] = new()
-        {
-            // Either the verification or the claim alone rejects late offsets.
-            Probe = _ => new NodeProbe
-            {
-                CoordinatorLog = log => new UncheckedLog(log),
-                Node = new() { ClaimsOffsets = false },
-            },
-        },
+        ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
+        ["end-acknowledged-before-the-markers"] = OfRules(new RespondsBeforeMarkers()),
         ["open-transactions-forgotten-at-a-clean-stop"] = OnDisk(disk => new SnapshotsWithoutTransactions(disk)),
         ["aborted-transactions-not-written"] = OnDisk(disk => new EmptyTransactionIndexes(disk)),
         ["loaded-groups-differ"] = OnDisk(disk => new ChangedCoordinatorRecords(disk, "__consumer_offsets")),
@@ -148,6 +141,11 @@ public static class TransactionBugList
     private sealed class SendsMarkersOnce : TransactionRules
     {
         public override bool MustSendAgain(Transaction transaction) => false;
+    }
+
+    private sealed class RespondsBeforeMarkers : TransactionRules
+    {
+        public override bool WaitsForMarkers() => false;
     }
 
     private sealed class ReadsToHighWatermark : InSyncRules

@@ -8,7 +8,7 @@ namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
 /// Runs transactional producers and read_committed readers on one node or three, while <see cref="ClusterNemesis"/> injects faults. Nodes
-/// flush each append, so no fault excuses a loss. After the repair every transaction must end in time, and an auditor compares what
+/// flush by default, so no fault excuses a loss. After the repair every transaction must end in time, and an auditor compares what
 /// consumers see with what the producers know.
 /// </summary>
 public static class TransactionScenario
@@ -168,7 +168,7 @@ internal sealed record TransactionPlan(
         var topic = new TopicPlan(
             Topic,
             PartitionCount: random.Next(2, 4),
-            FlushMessages: 1,
+            FlushMessages: null,
             HasLogAppendTime: false,
             RetentionBytes: null,
             SegmentBytes: random.Next(4_000, 16_000),
@@ -177,6 +177,7 @@ internal sealed record TransactionPlan(
             IsStable: true
         )
         {
+            FlushesInGroups = true,
             ReplicationFactor = nodes,
         };
         var cluster = new ClusterPlan(
@@ -193,6 +194,7 @@ internal sealed record TransactionPlan(
             FetchSessions: 1_000
         )
         {
+            FlushesInGroups = true,
             Faults = nodes == 1 ? OfOneNode : [.. Enum.GetValues<ClusterFault>().Where(fault => fault < ClusterFault.BitFlips)],
             MoreSettings = [("offsets.retention.check.interval.ms", "500"), .. Compaction(random, nodes), .. Expiration(random)],
         };

@@ -30,6 +30,9 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
     /// <summary>How long a producer repeats a request before it aborts.</summary>
     private static readonly TimeSpan TimeoutMax = TimeSpan.FromSeconds(9);
 
+    /// <summary>The coordinator waits a second for the markers, so an earlier response means that they are written.</summary>
+    private static readonly TimeSpan MarkerWaitMin = TimeSpan.FromMilliseconds(990);
+
     private static readonly int[] TimeoutsMs = [1_000, 5_000, 20_000];
 
     private readonly SortedSet<int> _added = [];
@@ -286,6 +289,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                 ProducerEpoch = _self.Epoch,
                 Committed = commits,
             };
+            var sentAt = Workload.World.Now;
             var ended = await AskAsync(TransactionType, id, _lastEnd, ProtocolVersion);
             Trace($"{(commits ? "commit" : "abort")} {transaction} -> {ended?.ErrorCode}");
             switch (ended?.ErrorCode)
@@ -296,6 +300,8 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                         Workload.World.Now
                     );
                     History.AcknowledgedRecords += commits ? transaction.ElementCount : 0;
+                    if (Workload.World.Now - sentAt < MarkerWaitMin && Cluster.Ids.Count() == 1)
+                        await CheckVisibleAsync(transaction);
                     if (_hasOwnEpoch)
                         Become(ended.ProducerId, ended.ProducerEpoch);
                     return true;
@@ -317,6 +323,32 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                 default:
                     throw History.Fail($"{Name}: the end of {transaction} failed with {ended.ErrorCode}");
             }
+        }
+    }
+
+    /// <summary>
+    /// Fails if a partition still has the transaction open after a quick response to EndTxn. It requires a single node, because a deposed
+    /// leader may lack the marker.
+    /// </summary>
+    private async Task CheckVisibleAsync(SentTransaction transaction)
+    {
+        var request = new DescribeProducersRequest
+        {
+            Topics = [new() { Name = TransactionPlan.Topic, PartitionIndexes = [.. Partitions.Select(partition => partition.Index)] }],
+        };
+        try
+        {
+            using var response = await CallAsync(AnyNode(), request, version: 0, RequestTimeout);
+            var open = response
+                .Body.Topics.SelectMany(topic => topic.Partitions, (_, partition) => partition.ActiveProducers)
+                .SelectMany(producers => producers)
+                .Where(producer => (producer.ProducerId, producer.ProducerEpoch) == _self && producer.CurrentTxnStartOffset >= 0);
+            if (open.Any())
+                throw History.Fail($"{Name}: the end of {transaction} was acknowledged, but a partition has no marker");
+        }
+        catch (IOException)
+        {
+            // The node is unreachable.
         }
     }
 

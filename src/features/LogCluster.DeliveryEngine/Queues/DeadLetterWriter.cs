@@ -257,9 +257,11 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             return;
         var topic = TopicCreator.WithDefaults(name);
         topic.Configs.Add(new() { Name = EnableKey, Value = "true" });
-        // A dead letter replaces its source record, so it must be as durable.
+        // A dead letter replaces its source record, so it must be as durable. It never inherits async: the topic may get other sources.
         var source = services.Image.ConfigsOf(ConfigResource.Topic(queue.Source.TopicPartition.Topic));
-        foreach (var (key, value) in source.Where(setting => setting.Key is "flush.policy" or "flush.messages"))
+        foreach (
+            var (key, value) in source.Where(setting => setting is { Key: "flush.policy", Value: "group" } or { Key: "flush.messages" })
+        )
             topic.Configs.Add(new() { Name = key, Value = value });
         await services.Topics.TryCreateAsync(topic, Owner);
     }

@@ -105,8 +105,7 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
 
         async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> ClaimAsync(TopicPartition partition)
         {
-            var claim = new OffsetsClaim(asked.OffsetsLeaderEpoch, asked.OffsetTopics);
-            var grant = await transactions.ClaimOffsetsAsync(producer, partition, adds: !asked.VerifyOnly, claim, waits: false);
+            var grant = await transactions.ClaimOffsetsAsync(producer, partition, adds: !asked.VerifyOnly, waits: false);
             (_, result.StartTimeMs, result.MaySkipFlush, result.CoordinatorEpoch) = grant;
             return new Dictionary<TopicPartition, ErrorCode> { [partition] = grant.Error };
         }
@@ -220,7 +219,7 @@ public sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHand
 
     protected override async ValueTask<EndTxnResponse?> HandleAsync(EndTxnRequest request, RequestContext context)
     {
-        var response = await transactions.EndAsync(request, hasOwnEpoch: context.Version >= OwnEpochVersion);
+        var (response, _) = await transactions.EndAsync(request, hasOwnEpoch: context.Version >= OwnEpochVersion);
         response.ErrorCode = TransactionApis.ForOldClients(response.ErrorCode, context.Version < FencedVersion);
         return response;
     }
@@ -277,7 +276,6 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
             )
             {
                 StartedMs = asked.StartTimeMs,
-                MaySkipFlush = asked.MaySkipFlush,
             };
             return (
                 asked.ProducerId,

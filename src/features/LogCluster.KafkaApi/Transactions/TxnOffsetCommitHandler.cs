@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Durability;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
@@ -7,10 +6,10 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
-using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.KafkaApi.Transactions;
 
@@ -18,14 +17,8 @@ namespace LogCluster.KafkaApi.Transactions;
 /// Handles TxnOffsetCommit 0-6: commits a group's offsets within a transaction. The transaction coordinator first verifies that the
 /// transaction includes the group's offsets partition, or adds that partition (v5+, KIP-890). Version 6 uses topic ids (KIP-1319).
 /// </summary>
-public sealed class TxnOffsetCommitHandler(
-    GroupCoordinator groups,
-    PartitionVerifier verifier,
-    DurableTopics durable,
-    MetadataCache metadata,
-    LiveConfig live,
-    NodeFailpoints failpoints
-) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
+public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVerifier verifier, MetadataCache metadata, LiveConfig live)
+    : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     /// <summary>The first version that implicitly adds the group's offsets partition to the transaction.</summary>
     private const short AddingVersion = 5;
@@ -71,8 +64,8 @@ public sealed class TxnOffsetCommitHandler(
             return Respond(asked, Missing);
         var guard = groups.StartVerification(request);
         OffsetsClaim? claim = null;
-        // The transaction coordinator decides which offsets are flushed, so it must learn of every request (decision 0015).
-        if (failpoints.ClaimsOffsets && (!durable.IsEmpty || groups.PendingOffsets.MayHaveUnflushed(request.GroupId)))
+        // A 0.12 coordinator decides which transactions it exempts from flushes, so it must learn of every request (decision 0015).
+        if (image.OwnLevel == (short)ReleaseLevel.V012 || groups.PendingOffsets.MayHaveUnflushed(request.GroupId))
         {
             if (groups.PendingOffsets.LeaderEpochOf(request.GroupId) is { } epoch)
                 claim = new(epoch, request.Topics.ConvertAll(topic => topic.Name));

@@ -88,15 +88,13 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
             ProducerEpoch = call.Producer.Epoch,
             Committed = true,
         };
-        var next = await node.Transactions.EndAsync(request, hasOwnEpoch: true);
-        var response = new TransactionResponse
+        var (next, isVisible) = await node.Transactions.EndAsync(request, hasOwnEpoch: true);
+        return new()
         {
             Code = (short)next.ErrorCode,
             ProducerId = next.ProducerId,
             ProducerEpoch = next.ProducerEpoch,
+            IsComplete = isVisible,
         };
-        if (next.ErrorCode == ErrorCode.None)
-            response.IsComplete = await node.Transactions.WaitForEndAsync(call.TransactionalId);
-        return response;
     }
 }

@@ -83,13 +83,7 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
     }
 
     /// <summary>Writes this marker to the builder, as a transactional batch with one control record for the given producer.</summary>
-    public void AppendTo(
-        RecordBatchBuilder builder,
-        long producerId,
-        short producerEpoch,
-        long timestampMs,
-        IReadOnlyList<RecordHeader>? headers = null
-    )
+    public void AppendTo(RecordBatchBuilder builder, long producerId, short producerEpoch, long timestampMs)
     {
         ArgumentNullException.ThrowIfNull(builder);
         Span<byte> key = stackalloc byte[ControlRecordKey.SizeBytes];
@@ -101,6 +95,6 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
         builder.IsTransactional = true;
         builder.ProducerId = producerId;
         builder.ProducerEpoch = producerEpoch;
-        builder.Append(timestampMs, new NullableBytes(key), new NullableBytes(value), headers);
+        builder.Append(timestampMs, new NullableBytes(key), new NullableBytes(value));
     }
 }

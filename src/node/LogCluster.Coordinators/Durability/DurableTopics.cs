@@ -13,6 +13,7 @@ namespace LogCluster.Coordinators.Durability;
 /// </summary>
 public sealed class DurableTopics
 {
+    /// <summary>The durable topics, each with whether a setting other than the default makes it durable.</summary>
     private readonly ConcurrentDictionary<Uuid, bool> _ids = new();
     private volatile MetadataImage _image = MetadataImage.Empty;
     private volatile bool _isEmpty = true;
@@ -36,9 +37,9 @@ public sealed class DurableTopics
             if (
                 topic is not null
                 && SystemTopic.Find(topic.Name, image) is null
-                && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))).IsDurable
+                && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))) is { IsDurable: true } configs
             )
-                _ids[id] = true;
+                _ids[id] = configs.FlushMessages == 1 || configs.Effective("flush.policy").Source != ConfigSource.Default;
             else
                 _ids.TryRemove(id, out _);
             HasChangedExisting |=
@@ -76,6 +77,11 @@ public sealed class DurableTopics
     /// <summary>Returns whether a topic may be durable, or is an exchange whose messages may reach a durable topic.</summary>
     public bool MayReach(string topic) =>
         MayContain(topic) || Array.Exists(TargetsOf(topic), target => MayContain(target) || TargetsOf(target).Length > 0);
+
+    /// <summary>Returns whether an explicit setting makes a topic durable, or may do so for a topic that it routes to.</summary>
+    public bool IsExplicit(string topic) =>
+        TargetsOf(topic).Append(topic).Any(name => _image.FindTopic(name) is { } found && _ids.GetValueOrDefault(found.Id))
+        || Array.Exists(TargetsOf(topic), target => TargetsOf(target).Length > 0);
 
     private string[] TargetsOf(string exchange) => TargetsOf(_image, exchange);
 

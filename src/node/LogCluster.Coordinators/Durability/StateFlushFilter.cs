@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
@@ -16,15 +15,14 @@ internal abstract record StateFlushFilter(DurableTopics Durable) : IFlushFilter
 {
     public bool RequiresFlush(in RecordBatchView batch)
     {
-        if (batch.Header.IsTransactional && Durable.IsEmpty)
-            return false;
+        // A producer may send its offsets before the output that shows whether they depend on a durable topic.
+        if (batch.Header.IsTransactional)
+            return !Durable.IsEmpty;
         using var records = new RecordReader(batch);
         try
         {
             while (records.MoveNext())
             {
-                if (batch.Header.IsTransactional)
-                    return !IsExempt(records.Current, batch.Header.IsControl);
                 if (Selects(records.Current.Key.Span.ToArray(), records.Current.Value.Span))
                     return true;
             }
@@ -36,17 +34,6 @@ internal abstract record StateFlushFilter(DurableTopics Durable) : IFlushFilter
             // The coordinator reports unreadable records. An unnecessary flush is harmless.
             return true;
         }
-    }
-
-    /// <summary>Returns whether the first record of a transactional batch shows that no durable topic depends on the batch.</summary>
-    private static bool IsExempt(in RecordView record, bool isMarker)
-    {
-        if (isMarker)
-            return record.Headers is var headers && headers.MoveNext() && headers.Current.Key == UnflushedOffsets.MarkerHeader;
-        if (GroupRecordFrame.ReadKey(record.Key.Span.ToArray(), out _) is not { } key)
-            return false;
-        var value = GroupRecordFrame.ReadValue(key.RecordType, record.Value.Span.ToArray(), out _, out _);
-        return value is OffsetCommitValue { UnflushedTransactionalId.Length: > 0 };
     }
 
     /// <summary>Returns whether a record must be durable. The value of a tombstone is empty.</summary>
@@ -82,16 +69,12 @@ internal sealed record TransactionFlushFilter(DurableTopics Durable) : StateFlus
         if (Durable.IsEmpty)
             return false;
         var transaction = VersionPrefix.DecodeRecord<TransactionLogValue>(value.ToArray(), out _);
-        var durability = (OffsetDurability)transaction.OffsetDurability;
-        if (durability == OffsetDurability.Checkpoint)
-            return true;
         // If a completion is lost, the coordinator only sends the markers again.
         if ((TransactionState)transaction.TransactionStatus is TransactionState.CompleteCommit or TransactionState.CompleteAbort)
             return false;
-        var flushesOffsets = durability != OffsetDurability.Unflushed;
         // A record without partitions assigns an epoch, which must fence the previous producer after a power failure too.
         return transaction.TransactionPartitions is not [_, ..] topics
-            || topics.Exists(topic => topic.Topic == SystemTopic.Offsets.Name ? flushesOffsets : Durable.MayReach(topic.Topic));
+            || topics.Exists(topic => topic.Topic == SystemTopic.Offsets.Name || Durable.MayReach(topic.Topic));
     }
 }
 

@@ -234,7 +234,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
         // A deposed coordinator may name a transaction that its successor has ended. The next marker would then ignore these offsets.
         ErrorCode Verify(TransactionVerification? transactions) =>
-            grant is { MaySkipFlush: true, CoordinatorEpoch: var epoch } && transactions?.IsDeposed(request.ProducerId, epoch) == true
+            grant is { IsExempt: true, CoordinatorEpoch: var epoch } && transactions?.IsDeposed(request.ProducerId, epoch) == true
                 ? ErrorCode.CoordinatorLoadInProgress
                 : transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None;
     }

@@ -19,7 +19,7 @@ internal static class GroupRecords
     private const short ExpiringOffsetCommitVersion = 1;
 
     /// <summary>Builds the record of a committed or pending offset.</summary>
-    /// <param name="unflushed">The transaction of a pending offset that skips the flush; otherwise null.</param>
+    /// <param name="unflushed">The transaction of a pending offset, if it is exempt from flushes; otherwise null.</param>
     public static StateRecord Offset(
         string groupId,
         string topic,

@@ -137,7 +137,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         if (refusal == ErrorCode.None && _table.Unflushed.BelongToOther(request.ProducerId, grant?.StartedMs ?? -1))
             refusal = ErrorCode.CoordinatorLoadInProgress;
         TransactionIdentity? unflushed = null;
-        if (grant is { MaySkipFlush: true, StartedMs: var startedMs })
+        if (grant is { IsExempt: true, StartedMs: var startedMs })
         {
             unflushed = new(request.TransactionalId, request.ProducerId, startedMs);
             _orphans!.Start();
@@ -162,11 +162,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 ErrorCode.None,
             ErrorCode.None => new Decision<ErrorCode>([], ErrorCode.None)
             {
-                Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End)
-                {
-                    MarkerHeaders =
-                        marker.MaySkipFlush && _table.Unflushed.Find(marker.ProducerId) is not null ? UnflushedOffsets.MarkerHeaders : null,
-                },
+                Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End),
             },
             // The log has the marker already. Without an offset the reply waits until everything in the log is committed.
             ErrorCode.DuplicateSequenceNumber => ErrorCode.None,

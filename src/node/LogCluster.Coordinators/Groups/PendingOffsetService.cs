@@ -26,7 +26,10 @@ public sealed class PendingOffsetService
     /// <summary>Returns whether a group's partition may have unflushed pending offsets.</summary>
     public bool MayHaveUnflushed(string groupId) => _shards.Find(groupId)?.Host.Machine.MayHaveUnflushedOffsets == true;
 
-    /// <summary>Serves <see cref="IOffsetsFlusher.FlushAsync"/>. A later leader may have lost offsets in a power failure.</summary>
+    /// <summary>
+    /// Flushes a partition on all in-sync replicas, for a 0.12 coordinator. Returns FENCED_LEADER_EPOCH if the leader epoch has changed,
+    /// because a power failure may then have lost offsets.
+    /// </summary>
     public Task<ErrorCode> FlushAsync(int partition, int leaderEpoch) =>
         _shards.RunAsync<ErrorCode>(
             partition,

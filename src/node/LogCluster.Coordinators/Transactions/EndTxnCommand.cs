@@ -67,6 +67,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
             NextProducerId = HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
             StartedMs = isOngoing ? current.StartedMs : wallClockMs,
             ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
+            Exemption = FlushExemption.None,
         };
         return next.Partitions.IsEmpty ? next.Completed(wallClockMs) : next;
     }

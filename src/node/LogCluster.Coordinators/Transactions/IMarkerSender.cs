@@ -34,7 +34,4 @@ public sealed record PendingMarkers(
 
     /// <summary>The start time of the transaction; see <see cref="TransactionIdentity"/>.</summary>
     public long StartedMs { get; init; } = -1;
-
-    /// <summary>Whether the markers for the transaction's offsets may be acknowledged without a flush (decision 0015).</summary>
-    public bool MaySkipFlush { get; init; }
 }

@@ -8,11 +8,11 @@ public interface ITransactionContext : ICoordinatorContext
     /// <summary>The level of the feature <c>transaction.version</c> in the cluster.</summary>
     short TransactionVersion { get; }
 
-    /// <summary>Whether the cluster has durable topics, and all its nodes support unflushed offsets (decision 0015).</summary>
-    bool TracksOffsetDurability => false;
-
     /// <summary>Returns whether a topic may be durable, or may route its messages to a durable topic.</summary>
     bool IsDurable(string topic) => true;
+
+    /// <summary>Like <see cref="IsDurable"/>, but only for explicit settings, which release 0.12 also honors.</summary>
+    bool IsExplicitlyDurable(string topic) => true;
 
     /// <summary>Called when a commit is turned into an abort, because its unflushed offsets may be lost.</summary>
     void OnOffsetsUnconfirmed(string transactionalId) { }

@@ -49,7 +49,7 @@ internal static class ProducerInits
             State = TransactionState.Empty,
             TimeoutMs = timeoutMs,
             StartedMs = -1,
-            Durability = OffsetDurability.Unknown,
+            Exemption = FlushExemption.None,
             UpdatedMs = wallClockMs,
         };
 }
@@ -69,9 +69,6 @@ internal readonly record struct ProducerGrant(ErrorCode Error, long ProducerId, 
 {
     /// <summary>The result with which a command requests to be rerun with an unused producer id.</summary>
     public static ProducerGrant NeedsProducerId { get; } = new(ErrorCode.UnknownProducerId, Transaction.NoProducerId, Transaction.NoEpoch);
-
-    /// <summary>The result with which a commit requests to be rerun once its offsets are flushed.</summary>
-    public static ProducerGrant NeedsFlush { get; } = Rejected(ErrorCode.UnstableOffsetCommit);
 
     public static ProducerGrant Rejected(ErrorCode error) => new(error, Transaction.NoProducerId, Transaction.NoEpoch);
 

@@ -21,9 +21,6 @@ internal sealed record Transaction(string Id)
     /// <summary>The first transaction protocol version that bumps the epoch for every transaction (KIP-890).</summary>
     public const short OwnEpochVersion = 2;
 
-    /// <summary>How far a start time may run ahead of the clock. A larger difference means that the clock was set back.</summary>
-    private const int StartSkewMsMax = 1_000;
-
     public long ProducerId { get; init; } = NoProducerId;
 
     public short ProducerEpoch { get; init; } = NoEpoch;
@@ -57,7 +54,7 @@ internal sealed record Transaction(string Id)
     /// <summary>The transaction protocol version that the producer uses.</summary>
     public short ClientVersion { get; init; }
 
-    public OffsetDurability Durability { get; init; }
+    public FlushExemption Exemption { get; init; }
 
     /// <summary>Whether the outcome is decided and its markers are still being written.</summary>
     public bool IsEnding => State is TransactionState.PrepareCommit or TransactionState.PrepareAbort;
@@ -80,19 +77,13 @@ internal sealed record Transaction(string Id)
     /// <summary>Returns the Ongoing state with more partitions. The first partition starts a new transaction.</summary>
     public Transaction Including(IEnumerable<TopicPartition> partitions, short clientVersion, long wallClockMs)
     {
-        Invariant.Check(State != TransactionState.Ongoing || Durability != OffsetDurability.Checkpoint);
         var next = To(TransactionState.Ongoing, wallClockMs) with
         {
             Partitions = Partitions.Union(partitions),
             ClientVersion = clientVersion,
             ReplacedEpoch = NoEpoch,
         };
-        if (State == TransactionState.Ongoing)
-            return next;
-
-        // The start time identifies unflushed offsets, so it must differ between transactions that begin within a millisecond.
-        var isRepeated = Durability != OffsetDurability.Unknown && StartedMs - wallClockMs is >= 0 and < StartSkewMsMax;
-        return next with { StartedMs = isRepeated ? StartedMs + 1 : wallClockMs, Durability = Durability.AtBegin() };
+        return State == TransactionState.Ongoing ? next : next with { StartedMs = wallClockMs, Exemption = FlushExemption.None };
     }
 
     /// <summary>Returns the CompleteCommit or CompleteAbort state, for use once every partition has its marker.</summary>
@@ -139,7 +130,7 @@ internal static class TransactionRecords
             ProducerId = transaction.ProducerId,
             ProducerEpoch = transaction.ProducerEpoch,
             ReplacedEpoch = transaction.ReplacedEpoch,
-            OffsetDurability = (sbyte)transaction.Durability,
+            FlushExemption = (sbyte)transaction.Exemption,
             TransactionTimeoutMs = transaction.TimeoutMs,
             TransactionStatus = (sbyte)transaction.State,
             TransactionPartitions =
@@ -158,7 +149,7 @@ internal static class TransactionRecords
         }
 
         // Kafka reads the tagged version at any feature level (KIP-915).
-        var hasOwnTags = transaction.ReplacedEpoch != Transaction.NoEpoch || transaction.Durability != OffsetDurability.Unknown;
+        var hasOwnTags = transaction.ReplacedEpoch != Transaction.NoEpoch || transaction.Exemption != FlushExemption.None;
         var version = hasTags || hasOwnTags ? TaggedVersion : (short)0;
         return new StateRecord(Key(transaction.Id), VersionPrefix.Encode(value, version));
     }
@@ -200,7 +191,7 @@ internal static class TransactionRecords
                 StartedMs = value.TransactionStartTimestampMs,
                 UpdatedMs = value.TransactionLastUpdateTimestampMs,
                 ClientVersion = value.ClientTransactionVersion,
-                Durability = (OffsetDurability)value.OffsetDurability,
+                Exemption = FlushExemptions.Read(value.FlushExemption),
             }
         );
     }

@@ -38,9 +38,6 @@ public sealed class TransactionCoordinator : ICoordinator
     /// <summary>Sends outcomes to queues, once the queue service has started.</summary>
     public ExtensionPoint<IQueueOutcomeSender> Queues { get; } = new();
 
-    /// <summary>Reaches the group coordinators, for the commit of a transaction with unflushed offsets.</summary>
-    public ExtensionPoint<IOffsetsFlusher> Offsets { get; } = new();
-
     public int PartitionCount
     {
         get => _shards.PartitionCount;
@@ -152,17 +149,9 @@ public sealed class TransactionCoordinator : ICoordinator
             );
     }
 
-    /// <summary>
-    /// Adds a <c>__consumer_offsets</c> partition to a transaction or verifies it, and decides whether its next offsets must be flushed.
-    /// </summary>
+    /// <summary>Adds a <c>__consumer_offsets</c> partition to a transaction or verifies it, and identifies that transaction.</summary>
     /// <param name="waits">As in <see cref="AddPartitionsAsync"/>.</param>
-    public Task<OffsetsGrant> ClaimOffsetsAsync(
-        TransactionalProducer producer,
-        TopicPartition partition,
-        bool adds,
-        OffsetsClaim claim,
-        bool waits
-    )
+    public Task<OffsetsGrant> ClaimOffsetsAsync(TransactionalProducer producer, TopicPartition partition, bool adds, bool waits)
     {
         if (producer.TransactionalId.Length == 0)
             return Task.FromResult(new OffsetsGrant(ErrorCode.InvalidRequest));
@@ -171,7 +160,7 @@ public sealed class TransactionCoordinator : ICoordinator
         Task<OffsetsGrant> ClaimAsync() =>
             _shards.RunAsync(
                 producer.TransactionalId,
-                machine => machine.ClaimOffsets(producer, partition, adds, claim),
+                machine => machine.ClaimOffsets(producer, partition, adds),
                 error => new OffsetsGrant(error),
                 _settings.CommitTimeout
             );
@@ -206,14 +195,15 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// Commits or aborts a transaction. The response says that the outcome is decided permanently. The markers follow; the next transaction
-    /// waits for them.
+    /// Commits or aborts a transaction. A successful response means that the outcome is durable, and that it is visible in every partition
+    /// unless the markers took longer than <see cref="TransactionSettings.EndTimeout"/>.
     /// </summary>
     /// <param name="hasOwnEpoch">The response has the epoch of the next transaction (KIP-890).</param>
-    public async Task<EndTxnResponse> EndAsync(EndTxnRequest request, bool hasOwnEpoch)
+    /// <returns>The response, and whether all markers are known to be written.</returns>
+    public async Task<(EndTxnResponse Response, bool IsVisible)> EndAsync(EndTxnRequest request, bool hasOwnEpoch)
     {
         if (request.TransactionalId.Length == 0)
-            return new EndTxnResponse { ErrorCode = ErrorCode.InvalidRequest };
+            return (new EndTxnResponse { ErrorCode = ErrorCode.InvalidRequest }, false);
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
         var next = await AfterEndAsync(
             producer.TransactionalId,
@@ -221,47 +211,34 @@ public sealed class TransactionCoordinator : ICoordinator
             {
                 if (request.Committed)
                     await Commits.WaitAsync();
-                var grant = await GrantAsync(producer.TransactionalId, (machine, freshId) =>
+                return await GrantAsync(producer.TransactionalId, (machine, freshId) =>
                     !request.Committed || Commits.TryPass()
                         ? machine.End(new EndTxnCommand(producer, request.Committed, hasOwnEpoch, freshId))
                         : ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions)
                 );
-                return grant == ProducerGrant.NeedsFlush ? ProducerGrant.Rejected(await FlushOffsetsAsync(producer)) : grant;
             },
             grant => grant.Error
         );
-        return new EndTxnResponse
+        var response = new EndTxnResponse
         {
             ErrorCode = next.Error,
             ProducerId = next.ProducerId,
             ProducerEpoch = next.ProducerEpoch,
         };
+        return (response, next.Error == ErrorCode.None && _settings.Rules.WaitsForMarkers() && await WaitForMarkersAsync(producer));
     }
 
-    /// <summary>Flushes the offsets of an open transaction. Returns CONCURRENT_TRANSACTIONS on success, to retry the commit.</summary>
-    private async Task<ErrorCode> FlushOffsetsAsync(TransactionalProducer producer)
+    /// <summary>Waits until all partitions have the outcome of the last transaction. Returns false after the timeout.</summary>
+    private async Task<bool> WaitForMarkersAsync(TransactionalProducer producer)
     {
-        var (id, timeout) = (producer.TransactionalId, _settings.CommitTimeout);
-        if (await _shards.RunAsync(id, machine => machine.ListUnflushed(id), _ => null, timeout, mayWrite: false) is not { } unflushed)
-            return ErrorCode.CoordinatorNotAvailable;
-        var transaction = new TransactionIdentity(id, producer.ProducerId, unflushed.StartedMs);
-        foreach (var (partition, leaderEpoch) in unflushed.Partitions)
-        {
-            var flushed = await Offsets.Required.FlushAsync(partition, leaderEpoch);
-            if (flushed is not (ErrorCode.None or ErrorCode.FencedLeaderEpoch))
-                return ErrorCode.CoordinatorNotAvailable;
-            var isLost = flushed != ErrorCode.None;
-            var error = await _shards.RunAsync(
-                id,
-                machine => machine.OnOffsetsFlushed(transaction, partition, isLost),
-                code => code,
-                timeout
-            );
-            if (error != ErrorCode.None)
-                return error;
-        }
-
-        return ErrorCode.ConcurrentTransactions;
+        var (id, startedAt) = (producer.TransactionalId, _time.GetTimestamp());
+        if (await _shards.RunAsync(id, machine => machine.WaitForEnd(id), _ => false, _settings.EndTimeout))
+            return true;
+        // After a failover, the next coordinator writes the markers, and gets the rest of the time for that.
+        var left = _settings.EndTimeout - _time.GetElapsedTime(startedAt);
+        if (left > TimeSpan.Zero)
+            await Task.Delay(left, _time);
+        return false;
     }
 
     /// <summary>
@@ -281,10 +258,6 @@ public sealed class TransactionCoordinator : ICoordinator
         // While this node has the shard, no other coordinator takes care of the transaction.
         return error == ErrorCode.NotCoordinator ? ErrorCode.CoordinatorNotAvailable : error;
     }
-
-    /// <summary>Waits briefly until all partitions have the outcome of the last transaction. Returns false if some may lack it.</summary>
-    public Task<bool> WaitForEndAsync(string transactionalId) =>
-        _shards.RunAsync(transactionalId, machine => machine.WaitForEnd(transactionalId), _ => false, _settings.EndTimeout);
 
     /// <summary>Handles DescribeTransactions. Results are in request order.</summary>
     public async Task<DescribeTransactionsResponse> DescribeAsync(DescribeTransactionsRequest request)

@@ -43,13 +43,10 @@ internal class TransactionRules
         transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
 
     /// <summary>
-    /// Returns whether an unflushed transaction may commit with a durable topic. A coordinator that has not seen its start cannot know
-    /// whether a power failure has lost its offsets, and the commit would then make the output durable without them.
+    /// Returns whether EndTxn waits for the markers before it responds. An application that reads after its commit would otherwise miss
+    /// its own records.
     /// </summary>
-    public virtual bool MayEscalate(bool hasSeenStart) => hasSeenStart;
-
-    /// <summary>Returns whether such a commit must first flush its offsets, which must be durable before the outcome is.</summary>
-    public virtual bool MustFlushOffsets(int unflushedCount) => unflushedCount > 0;
+    public virtual bool WaitsForMarkers() => true;
 
     /// <summary>
     /// Returns the transaction state to persist, which must include every field. Without the replaced epoch, the next coordinator would

@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
@@ -107,12 +106,12 @@ internal sealed class TransactionStateMachine(
         // The client retries after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
-        var isExhausted = Rules.IsExhausted(entry.EpochBound);
+        var isExhausted = Rules.IsExhausted(current.EpochBound());
         if (ProducerInits.IsRetry(current, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        var latest = current with { ProducerEpoch = entry.EpochBound };
+        var latest = current with { ProducerEpoch = current.EpochBound() };
         return Write(ProducerInits.Next(latest, init, isExhausted ? init.FreshProducerId : null, WallClockMs), ProducerGrant.OfNext);
     }
 
@@ -156,8 +155,8 @@ internal sealed class TransactionStateMachine(
         return Write(current.Including(partitions, clientVersion, WallClockMs), _ => ErrorCode.None);
     }
 
-    /// <summary>Adds or verifies a <c>__consumer_offsets</c> partition, and decides whether its next offsets must be flushed.</summary>
-    public Decision<OffsetsGrant> ClaimOffsets(TransactionalProducer producer, TopicPartition partition, bool adds, OffsetsClaim claim)
+    /// <summary>Adds or verifies a <c>__consumer_offsets</c> partition, and identifies the transaction of its next offsets.</summary>
+    public Decision<OffsetsGrant> ClaimOffsets(TransactionalProducer producer, TopicPartition partition, bool adds)
     {
         var entry = Table.Find(producer.TransactionalId);
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
@@ -169,33 +168,8 @@ internal sealed class TransactionStateMachine(
         if (!isIncluded && !adds)
             return Reply(entry, new OffsetsGrant(ErrorCode.TransactionAbortable));
         var next = isIncluded ? current : current.Including([partition], Transaction.OwnEpochVersion, WallClockMs);
-        if ((context.TracksOffsetDurability || next.Durability != OffsetDurability.Unknown) && claim.Topics.Exists(context.IsDurable))
-            next = next with { Durability = next.Durability.WithDurableOffsets() };
-        var grant = new OffsetsGrant(
-            ErrorCode.None,
-            next.StartedMs,
-            MaySkipFlush: next.Durability == OffsetDurability.Unflushed,
-            epoch.Value
-        );
-        if (grant.MaySkipFlush)
-            entry.AddUnflushed(partition.Partition, claim);
-        return isIncluded && next.Durability == current.Durability ? Reply(entry, grant) : Write(next, _ => grant);
-    }
-
-    /// <summary>Lists the partitions with unflushed offsets of the producer's open transaction, each with its leader epoch.</summary>
-    public Decision<(long StartedMs, ImmutableSortedDictionary<int, int> Partitions)?> ListUnflushed(string transactionalId) =>
-        Table.Find(transactionalId) is { } entry ? (entry.Transaction.StartedMs, entry.UnflushedPartitions) : null;
-
-    /// <summary>Records that a partition has flushed the offsets of a transaction, or aborts the transaction if they may be lost.</summary>
-    public Decision<ErrorCode> OnOffsetsFlushed(TransactionIdentity transaction, int partition, bool isLost)
-    {
-        var entry = Table.Find(transaction.TransactionalId);
-        if (entry is not { Transaction.State: TransactionState.Ongoing } || !IsOpen(entry, transaction))
-            return Reply(entry, ErrorCode.None);
-        if (isLost)
-            return AbortUnconfirmed(entry, ErrorCode.ProducerFenced);
-        entry.UnflushedPartitions = entry.UnflushedPartitions.Remove(partition);
-        return Reply(entry, ErrorCode.None);
+        var grant = new OffsetsGrant(ErrorCode.None, next.StartedMs, IsExempt: next.Exemption == FlushExemption.Granted, epoch.Value);
+        return isIncluded ? Reply(entry, grant) : Write(next, _ => grant);
     }
 
     /// <summary>
@@ -258,43 +232,15 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ProducerGrant.OfNext(current));
         if (end.HasOwnEpoch && Rules.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        var durability = end.IsCommit ? DurabilityAtCommit(entry) : current.Durability;
-        if (current.Durability is OffsetDurability.Unflushed or OffsetDurability.Escalating && durability == OffsetDurability.Durable)
+        // The commit would make the output durable without its offsets, so the application would process its input twice.
+        if (end.IsCommit && current.MayLackOffsets() && current.Partitions.Any(partition => context.IsExplicitlyDurable(partition.Topic)))
         {
-            if (!Rules.MayEscalate(hasSeenStart: entry.HasSeenEnd))
-                return AbortUnconfirmed(entry, ProducerGrant.Rejected(ErrorCode.ProducerFenced));
-            if (Rules.MustFlushOffsets(entry.UnflushedPartitions.Count))
-                return Reply(entry, ProducerGrant.NeedsFlush);
+            context.OnOffsetsUnconfirmed(current.Id);
+            return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ProducerFenced));
         }
 
-        entry.HasSeenEnd = true;
-        var next = end.Next(current, Rules, WallClockMs) with { Durability = durability };
-        if (end.HasOwnEpoch && next.NextProducer.ProducerEpoch % OffsetDurabilities.CheckpointInterval == 0)
-            next = next with { Durability = durability.AtCheckpoint() };
+        var next = end.Next(current, Rules, WallClockMs);
         return Write(end.HasOwnEpoch ? next with { ReplacedEpoch = current.ProducerEpoch } : next, ProducerGrant.OfNext);
-    }
-
-    private OffsetDurability DurabilityAtCommit(TransactionEntry entry)
-    {
-        var ongoing = entry.Transaction;
-        return ongoing.Durability switch
-        {
-            OffsetDurability.Unknown when context.TracksOffsetDurability && HasOffsets() => WritesDurably(ongoing)
-                ? OffsetDurability.Durable
-                : OffsetDurability.Checkpoint,
-            OffsetDurability.Unflushed when WritesDurably(ongoing) || entry.UnflushedTopics.Any(context.IsDurable) =>
-                OffsetDurability.Durable,
-            OffsetDurability.Escalating => OffsetDurability.Durable,
-            var unchanged => unchanged,
-        };
-
-        bool HasOffsets() => ongoing.Partitions.Any(partition => partition.Topic == SystemTopic.Offsets.Name);
-    }
-
-    private Decision<TReply> AbortUnconfirmed<TReply>(TransactionEntry entry, TReply reply)
-    {
-        context.OnOffsetsUnconfirmed(entry.Transaction.Id);
-        return Write(Fence(entry) with { Durability = OffsetDurability.Durable }, _ => reply);
     }
 
     /// <summary>
@@ -310,7 +256,12 @@ internal sealed class TransactionStateMachine(
         entry.Unmarked.ExceptWith(partitions);
         if (!Rules.IsComplete(entry.Unmarked.Count))
             return Reply(entry, ErrorCode.None);
-        return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
+        // The waiting requests need only the markers. The completion can then share a flush with the producer's next transaction.
+        return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with
+        {
+            Resolved = entry.ResolveWaiting(),
+            ResolvedDependOnOffset = entry.EndOffset,
+        };
     }
 
     /// <summary>
@@ -403,12 +354,11 @@ internal sealed class TransactionStateMachine(
     {
         var ongoing = entry.Transaction;
         Invariant.Check(ongoing.State == TransactionState.Ongoing);
-        var fencingEpoch = Rules.EpochAfter(entry.EpochBound);
-        entry.HasSeenEnd = true;
+        var fencingEpoch = Rules.EpochAfter(ongoing.EpochBound());
         return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
             ProducerEpoch = fencingEpoch,
-            Durability = ongoing.Durability.AtCheckpoint(),
+            Exemption = FlushExemption.None,
             ReplacedEpoch = ongoing.ProducerEpoch,
             ClientVersion = context.TransactionVersion,
         };
@@ -431,7 +381,6 @@ internal sealed class TransactionStateMachine(
             {
                 DecisionEndOffset = entry.EndOffset,
                 StartedMs = ending.StartedMs,
-                MaySkipFlush = ending.Durability == OffsetDurability.Unflushed,
             }
         );
     }

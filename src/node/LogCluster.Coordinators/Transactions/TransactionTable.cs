@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.StateMachines;
@@ -79,45 +78,13 @@ internal sealed class TransactionEntry(Transaction first)
     /// <summary>The partitions that have not yet received the ending transaction's marker.</summary>
     public SortedSet<TopicPartition> Unmarked { get; private set; } = [];
 
-    /// <summary>
-    /// Whether this coordinator has ended a transaction of the producer. If so, it has seen all of the producer's next transaction;
-    /// otherwise a power failure may have lost unflushed records of it.
-    /// </summary>
-    public bool HasSeenEnd { get; set; }
-
-    /// <summary>
-    /// The <c>__consumer_offsets</c> partitions that may have unflushed offsets of the open transaction, each with its leader epoch at the
-    /// first of them. It is complete only if <see cref="HasSeenEnd"/>.
-    /// </summary>
-    public ImmutableSortedDictionary<int, int> UnflushedPartitions { get; set; } = ImmutableSortedDictionary<int, int>.Empty;
-
-    /// <summary>The topics of those offsets, which may become durable before the commit.</summary>
-    public ImmutableHashSet<string> UnflushedTopics { get; private set; } = [];
-
-    /// <summary>
-    /// The highest epoch that a partition or a client may know. It exceeds the stored epoch if a power failure may have lost transactions
-    /// that each had an epoch (KIP-890). A successor with a lower epoch would be fenced, and would not fence its predecessor.
-    /// </summary>
-    public short EpochBound =>
-        !HasSeenEnd && Transaction.Durability.MayLoseRecords() && Transaction.ClientVersion >= Transaction.OwnEpochVersion
-            ? (short)(Transaction.ProducerEpoch | (OffsetDurabilities.CheckpointInterval - 1))
-            : Transaction.ProducerEpoch;
-
     public void Apply(Transaction transaction, long endOffset)
     {
         Invariant.Check(transaction.Id == Transaction.Id);
         (Transaction, EndOffset) = (transaction, endOffset);
         Unmarked = transaction.IsEnding ? [.. transaction.Partitions] : [];
         if (transaction.State != TransactionState.Ongoing)
-            (_seenOpenAtMs, UnflushedPartitions, UnflushedTopics) = (null, UnflushedPartitions.Clear(), []);
-    }
-
-    /// <summary>Records that a <c>__consumer_offsets</c> partition is about to write unflushed offsets of the open transaction.</summary>
-    public void AddUnflushed(int partition, OffsetsClaim claim)
-    {
-        if (!UnflushedPartitions.ContainsKey(partition))
-            UnflushedPartitions = UnflushedPartitions.Add(partition, claim.LeaderEpoch);
-        UnflushedTopics = UnflushedTopics.Union(claim.Topics);
+            _seenOpenAtMs = null;
     }
 
     /// <summary>

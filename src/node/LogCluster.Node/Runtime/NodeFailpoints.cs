@@ -20,9 +20,6 @@ public sealed record NodeFailpoints
     /// <summary>Checks a consumer's last fetched epoch. Otherwise it skips the records that replaced a truncated tail.</summary>
     public bool ReportsDivergence { get; init; } = true;
 
-    /// <summary>Reports transactional offsets to their coordinator if any topic is durable, which also rejects late offsets.</summary>
-    public bool ClaimsOffsets { get; init; } = true;
-
     /// <summary>Runs just before a woken replica fetcher reads its signal, where another thread may complete the fetch.</summary>
     public Action? InterleaveFetcher { get; init; }
 }

@@ -119,7 +119,6 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
         )
         {
             StartedMs = pending.StartedMs,
-            MaySkipFlush = pending.MaySkipFlush,
         };
         var writing = partitions.Select(partition => (Partition: partition, Error: writer.WriteAsync(marker, partition))).ToList();
         var results = new List<(TopicPartition Partition, ErrorCode Error)>();
@@ -142,7 +141,6 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
             CoordinatorEpoch = pending.CoordinatorEpoch,
             TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
             StartTimeMs = partitions.Exists(partition => partition.Topic == SystemTopic.Offsets.Name) ? pending.StartedMs : -1,
-            MaySkipFlush = pending.MaySkipFlush,
         };
         foreach (var (topic, indexes) in partitions.ByTopic())
             marker.Topics.Add(new() { Name = topic, PartitionIndexes = indexes });

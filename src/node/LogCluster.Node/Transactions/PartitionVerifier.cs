@@ -57,8 +57,8 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
     }
 
     /// <summary>
-    /// Adds or verifies a <c>__consumer_offsets</c> partition as <see cref="AddOrVerifyAsync"/> does, and asks whether its next offsets
-    /// must be flushed (decision 0015).
+    /// Adds or verifies a <c>__consumer_offsets</c> partition as <see cref="AddOrVerifyAsync"/> does, and asks whether its transaction
+    /// is exempt from flushes (decision 0015).
     /// </summary>
     public async Task<OffsetsGrant> ClaimOffsetsAsync(
         TransactionalProducer producer,
@@ -74,7 +74,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
         {
             grant = await router.CallAsync(
                 router.ShardOf(SystemTopic.Transactions, producer.TransactionalId),
-                () => coordinator.ClaimOffsetsAsync(producer, partition, adds, claim, waits: true),
+                () => coordinator.ClaimOffsetsAsync(producer, partition, adds, waits: true),
                 ClaimThereAsync,
                 unreachable
             );

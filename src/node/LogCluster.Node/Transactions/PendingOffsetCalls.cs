@@ -11,28 +11,16 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Transactions;
 
 /// <summary>
-/// Sends and serves the two calls with which group and transaction coordinators manage unflushed offsets (decision 0015). Neither is part
-/// of an ordinary transaction. Thread-safe.
+/// The calls between group and transaction coordinators for a transaction with a <c>FlushExemption</c> of release 0.12 (decision 0015).
+/// No other transaction uses them. Thread-safe.
 /// </summary>
 public sealed class PendingOffsetCalls(GroupCoordinator groups, TransactionCoordinator transactions, LeaderRouter router, ILogger logger)
-    : IOffsetsFlusher
 {
     /// <summary>Registers the handlers of both calls.</summary>
     public void AddTo(RpcTable table)
     {
         table.Add(RpcCalls.FlushPendingOffsets, async (request, _) => ResultOf(await ServeAsync(request)));
         table.Add(RpcCalls.CheckTransaction, async (request, _) => ResultOf(await ServeAsync(request)));
-    }
-
-    public Task<ErrorCode> FlushAsync(int partition, int leaderEpoch)
-    {
-        var request = new FlushPendingOffsetsRequest { Partition = partition, LeaderEpoch = leaderEpoch };
-        return router.CallAsync(
-            new TopicPartition(SystemTopic.Offsets.Name, partition),
-            () => ServeAsync(request),
-            async leader => (await router.RpcTo(leader).CallAsync(RpcCalls.FlushPendingOffsets, request)).Code,
-            ErrorCode.CoordinatorNotAvailable
-        );
     }
 
     /// <summary>Discards a transaction's pending offsets in a local partition, if its coordinator no longer knows it.</summary>

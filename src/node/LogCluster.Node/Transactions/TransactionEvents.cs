@@ -18,8 +18,8 @@ public static partial class TransactionEvents
     [LoggerMessage(
         EventId = EventIds.TransactionOffsetsUnconfirmed,
         Level = LogLevel.Warning,
-        Message = "Aborted transaction {Transaction}, because it is its producer's first to use a durable topic, and a coordinator "
-            + "failover may have lost its unflushed offsets. The application must reinitialize the producer and retry"
+        Message = "Aborted transaction {Transaction}, because it writes to a durable topic, and release 0.12 began it without "
+            + "flushing its offsets. The application must reinitialize the producer and retry"
     )]
     public static partial void LogTransactionOffsetsUnconfirmed(this ILogger logger, string transaction);
 

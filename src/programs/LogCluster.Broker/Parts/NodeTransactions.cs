@@ -10,7 +10,6 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Transactions;
-using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
@@ -46,7 +45,6 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
         Verifier = new PartitionVerifier(Coordinator, _verificationRouter, runtime.Time);
         (_durable, _failures) = (node.Partitions.Durable, runtime.Failures);
         PendingOffsets = new PendingOffsetCalls(groups.Coordinator, Coordinator, _markerRouter, _logger);
-        Coordinator.Offsets.Register(PendingOffsets);
         groups.Transactions.Register(PendingOffsets);
         _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.CoordinatorLog, runtime.Time);
     }
@@ -60,8 +58,6 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     public PendingOffsetCalls PendingOffsets { get; }
 
     public ProducerIdPool ProducerIds { get; }
-
-    public bool TracksOffsetDurability => !_durable.IsEmpty && Image.IsFinalizedAt(ReleaseLevel.V012);
 
     public short TransactionVersion => Image.Features.GetValueOrDefault(FeatureLevels.TransactionVersionName);
 
@@ -87,6 +83,8 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     public ValueTask<long?> NextProducerIdAsync() => ProducerIds.TryNextAsync();
 
     public bool IsDurable(string topic) => _durable.MayReach(topic);
+
+    public bool IsExplicitlyDurable(string topic) => _durable.IsExplicit(topic);
 
     public void OnOffsetsUnconfirmed(string transactionalId) => _logger.LogTransactionOffsetsUnconfirmed(Excerpt.Of(transactionalId));
 

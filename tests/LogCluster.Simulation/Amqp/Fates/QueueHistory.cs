@@ -166,9 +166,9 @@ internal enum AmqpWeather
     /// <summary>Only clocks and clients fail.</summary>
     Calm,
 
-    /// <summary>All faults and moves happen, and every log is flushed.</summary>
+    /// <summary>All faults and moves happen, under the default settings.</summary>
     Rough,
 
-    /// <summary>The same with the default settings, with which a loss of power may take acknowledgements.</summary>
+    /// <summary>The same with flush.policy=async on the nodes, with which a loss of power may take acknowledgements.</summary>
     Unflushed,
 }

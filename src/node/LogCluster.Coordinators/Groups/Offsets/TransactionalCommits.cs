@@ -16,7 +16,7 @@ internal static class TransactionalCommits
     /// <summary>Validates a transactional offset commit, and writes its pending offsets.</summary>
     /// <param name="refusal">The error from the caller's limit and transaction checks; None if they passed.</param>
     /// <param name="topicIdOf">Resolves a topic name to its id, because the request contains only names.</param>
-    /// <param name="unflushed">The transaction, if its offsets skip the flush; otherwise null. The first record names it.</param>
+    /// <param name="unflushed">The transaction, if it is exempt from flushes; otherwise null. The first record names it.</param>
     public static TxnOffsetCommitResponse Decide(
         GroupEntry? entry,
         TxnOffsetCommitRequest request,

@@ -1,20 +1,14 @@
 using LogCluster.Coordinators.Transactions;
-using LogCluster.Records;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Tracks which open transactions of a shard have pending offsets that were acknowledged without a flush (decision 0015). A power failure
-/// may preserve such offsets, but lose their transaction or their marker. Their records therefore name the transaction, so that no other
-/// transaction commits them, and an <see cref="OrphanSweep"/> can discard them. The state is built from the log alone.
+/// Tracks the pending offsets of transactions that a 0.12 coordinator exempted from flushes (<see cref="FlushExemption"/>). A power
+/// failure may preserve such offsets, but lose their transaction or their marker. Their records therefore name the transaction, so that no
+/// other transaction commits them, and an <see cref="OrphanSweep"/> can discard them. The state is built from the log alone.
 /// </summary>
 internal sealed class UnflushedOffsets
 {
-    /// <summary>The key of the header that exempts a transaction marker from the flush. It has no value.</summary>
-    public const string MarkerHeader = "unflushed";
-
-    public static readonly IReadOnlyList<RecordHeader> MarkerHeaders = [new(MarkerHeader, null)];
-
     private readonly SortedDictionary<long, TransactionIdentity> _byProducer = [];
 
     public IReadOnlyCollection<TransactionIdentity> All => _byProducer.Values;

@@ -2,22 +2,27 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;
 using static LogCluster.Broker.Tests.Support.TransactionRequests;
 
 namespace LogCluster.Broker.Tests.Transactions;
 
 /// <summary>
-/// Transactional offsets are flushed only if they depend on a durable topic (decision 0015). A power failure here truncates chosen
-/// coordinator logs to their last flush and preserves the others entirely, as the failure of some nodes of a cluster would.
+/// Transactions under power failures, on nodes with flush.policy=async and one durable topic (decision 0015). A power failure here
+/// truncates chosen coordinator logs to their last flush and preserves the others entirely, as the failure of some nodes of a cluster would.
 /// </summary>
-public sealed class UnflushedOffsetsTests : IDisposable
+public sealed class OffsetFlushTests : IDisposable
 {
     private const string Offsets = "__consumer_offsets";
     private const string Transactions = "__transaction_state";
     private const string Both = $"{Offsets},{Transactions}";
 
-    private readonly TestBroker _broker = new(("offsets.topic.num.partitions", "1"), ("transaction.state.log.num.partitions", "1"));
+    private readonly TestBroker _broker = new(
+        ("log.flush.policy", "async"),
+        ("offsets.topic.num.partitions", "1"),
+        ("transaction.state.log.num.partitions", "1")
+    );
 
     /// <summary>The flushed segments of the coordinator logs in order, each with its length.</summary>
     private readonly List<(string Topic, string Path, long Bytes)> _flushes = [];
@@ -28,8 +33,16 @@ public sealed class UnflushedOffsetsTests : IDisposable
     /// <summary>How many of the flushes have completed when the power fails.</summary>
     private int _flushLimit = int.MaxValue;
 
-    public UnflushedOffsetsTests()
+    /// <summary>Whether the coordinator stores its records as release 0.12 did for a producer that it exempted from flushes.</summary>
+    private bool _isExempt;
+
+    public OffsetFlushTests()
     {
+        _broker.Transactions = settings => settings with { Rules = new ExemptingRules(() => _isExempt) };
+        _broker.Stop();
+        // Only a cluster whose upgrade is not finalized can have a 0.12 coordinator.
+        StoppedMetadataLog.Append(_broker.Machine, MetadataLogs.OwnLevel(3));
+        _broker.Start();
         var disk = _broker.Machine.Disk;
         disk.Faults.Flushing = path =>
         {
@@ -50,14 +63,13 @@ public sealed class UnflushedOffsetsTests : IDisposable
 
     public static TheoryData<bool> Protocols => [false, true];
 
-    public static TheoryData<bool, int, string, string> Failures
+    public static TheoryData<bool, string, string> Failures
     {
         get
         {
-            var rows = new TheoryData<bool, int, string, string>();
+            var rows = new TheoryData<bool, string, string>();
             foreach (
-                var (isOld, earlierCount, lost, script) in from isOld in (bool[])[false, true]
-                from earlierCount in (int[])[1, 2]
+                var (isOld, lost, script) in from isOld in (bool[])[false, true]
                 from lost in (string[])[Offsets, Transactions, Both]
                 from script in (string[])
                     [
@@ -67,11 +79,11 @@ public sealed class UnflushedOffsetsTests : IDisposable
                         "offset write commit FAIL",
                         "offset FAIL",
                     ]
-                select (isOld, earlierCount, lost, script)
+                select (isOld, lost, script)
             )
-                rows.Add(isOld, earlierCount, lost, script);
+                rows.Add(isOld, lost, script);
             foreach (var isOld in (bool[])[false, true])
-                rows.Add(isOld, 2, Both, "offset write commit CUT FAIL");
+                rows.Add(isOld, Both, "offset write commit CUT FAIL");
             return rows;
         }
     }
@@ -79,54 +91,18 @@ public sealed class UnflushedOffsetsTests : IDisposable
     public void Dispose() => _broker.Dispose();
 
     [Theory]
-    [MemberData(nameof(Protocols))]
-    public void Only_the_first_transaction_of_a_producer_flushes_beside_an_unrelated_durable_topic(bool isOld)
-    {
-        _isOld = isOld;
-        Assert.NotEmpty(FlushesOf(() => CommitPlain(count: 1)));
-
-        Assert.Empty(FlushesOf(() => CommitPlain(count: 20)));
-        Assert.Equal(20, StableOffset());
-    }
-
-    [Theory]
-    [MemberData(nameof(Protocols))]
-    public void The_first_durable_write_flushes_the_offsets_before_the_outcome_and_later_offsets_at_once(bool isOld)
+    [MemberData(nameof(Failures))]
+    public void A_durable_write_and_its_offset_commit_together_or_not_at_all(bool isOld, string lost, string script)
     {
         _isOld = isOld;
         CommitPlain(count: 2);
-        Assert.True(SendOffset(100) && Write("durable"));
-
-        Assert.Equal([Offsets, Transactions, Offsets], FlushesOf(() => Assert.True(EndTransaction())));
-        Assert.Equal([Transactions, Offsets], FlushesOf(() => Assert.True(SendOffset(101))));
-    }
-
-    [Theory]
-    [MemberData(nameof(Failures))]
-    public void A_durable_write_and_its_offset_commit_together_or_not_at_all(bool isOld, int earlierCount, string lost, string script)
-    {
-        _isOld = isOld;
-        CommitPlain(earlierCount);
 
         var isAcknowledged = RunScript(script, lost);
         Restart();
 
         Assert.Equal(isAcknowledged, StableOffset() == 100);
         _broker.Run(async connection => Assert.Equal(isAcknowledged ? 1 : 0, (await connection.ReadCommittedAsync("durable")).Length));
-        Assert.True(isAcknowledged || !script.StartsWith("offset write commit", StringComparison.Ordinal));
-    }
-
-    [Theory]
-    [InlineData(nameof(TransactionRules.MayEscalate), "offset FAIL write commit")]
-    [InlineData(nameof(TransactionRules.MustFlushOffsets), "offset write commit CUT FAIL")]
-    public void An_injected_bug_commits_a_durable_write_without_its_offset(string rule, string script)
-    {
-        _broker.Transactions = settings => settings with { Rules = new BrokenRule(rule) };
-        LosePower(lost: "");
-        CommitPlain(count: 1);
-
-        Assert.True(RunScript(script, Both));
-        Assert.Equal(1, StableOffset());
+        Assert.Equal(script.Contains("commit", StringComparison.Ordinal), isAcknowledged);
     }
 
     [Theory]
@@ -144,11 +120,11 @@ public sealed class UnflushedOffsetsTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Protocols))]
-    public void Offsets_that_lost_their_transaction_are_discarded_without_a_producer(bool isOld)
+    public void Exempt_offsets_that_lost_their_transaction_are_discarded_without_a_producer(bool isOld)
     {
         _isOld = isOld;
         CommitPlain(count: 1);
-        Assert.True(SendOffset(100));
+        RunExempt(() => Assert.True(Write("plain") && SendOffset(100)));
 
         LosePower(Transactions);
 
@@ -158,14 +134,12 @@ public sealed class UnflushedOffsetsTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Protocols))]
-    public void Offsets_that_lost_their_marker_are_not_committed_by_the_next_transaction(bool isOld)
+    public void Exempt_offsets_that_lost_their_marker_are_not_committed_by_the_next_transaction(bool isOld)
     {
         _isOld = isOld;
         CommitPlain(count: 1);
-        Assert.True(SendOffset(100));
-        _broker.Run(connection => connection.CommitAsync("neighbour", "durable", (0, 1)));
-        Assert.True(EndTransaction(isCommit: false));
-        Settle();
+        RunExempt(() => Assert.True(Write("plain") && SendOffset(100)), isFlushed: true);
+        RunExempt(() => Assert.True(EndTransaction(isCommit: false)));
 
         LosePower(Offsets);
 
@@ -174,12 +148,52 @@ public sealed class UnflushedOffsetsTests : IDisposable
     }
 
     [Theory]
-    [InlineData(10)]
-    [InlineData(OffsetDurabilities.CheckpointInterval + 10)]
-    public void A_successor_keeps_the_producer_id_and_exceeds_the_epochs_that_the_coordinator_has_lost(int count)
+    [InlineData(false, "plain", true)]
+    [InlineData(true, "plain", true)]
+    [InlineData(false, "durable", false)]
+    [InlineData(true, "durable", false)]
+    public void An_exempt_transaction_commits_after_the_upgrade_unless_it_may_lack_the_offsets_of_durable_output(
+        bool isOld,
+        string output,
+        bool commits
+    )
     {
-        CommitPlain(count);
-        Assert.True(Write("plain") && SendOffset(5_000));
+        _isOld = isOld;
+        CommitPlain(count: 1);
+        RunExempt(() => Assert.True(Write("plain") && SendOffset(99)), isFlushed: true);
+        LosePower(lost: "");
+
+        Assert.True(SendOffset(100) && Write(output));
+
+        Assert.Equal(commits, EndTransaction());
+        Assert.Equal(commits ? 100 : 1, StableOffset());
+        Assert.Equal(!commits, _broker.Log.Exists(entry => entry.EventId == EventIds.TransactionOffsetsUnconfirmed));
+    }
+
+    [Theory]
+    [MemberData(nameof(Protocols))]
+    public void The_next_transaction_of_an_exempt_producer_may_write_to_a_durable_topic(bool isOld)
+    {
+        _isOld = isOld;
+        RunExempt(() => CommitPlain(count: 2), isFlushed: true);
+        LosePower(lost: "");
+
+        Assert.True(SendOffset(100) && Write("durable") && EndTransaction());
+        LosePower(Both);
+
+        Assert.Equal(100, StableOffset());
+    }
+
+    [Fact]
+    public void The_successor_of_an_exempt_producer_exceeds_the_epochs_that_the_coordinator_has_lost()
+    {
+        RunExempt(() => Assert.True(Write("durable")), isFlushed: true);
+        RunExempt(() => Assert.True(EndTransaction(isCommit: false)));
+        RunExempt(() =>
+        {
+            CommitPlain(count: 10);
+            Assert.True(Write("plain") && SendOffset(5_000));
+        });
         var zombie = _producer;
 
         LosePower(Transactions);
@@ -253,38 +267,11 @@ public sealed class UnflushedOffsetsTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Protocols))]
-    public void Flushing_pending_offsets_does_not_move_them_behind_a_later_commit(bool isOld)
+    public void A_long_exempt_transaction_retains_its_offsets_across_a_restart(bool isOld)
     {
         _isOld = isOld;
         CommitPlain(count: 2);
-        Assert.True(SendOffset(100));
-        _broker.Run(connection => connection.CommitAsync("g", "plain", (0, 500)));
-
-        Assert.True(Write("durable") && EndTransaction());
-        Assert.Equal(500, StableOffset());
-    }
-
-    [Theory]
-    [MemberData(nameof(Protocols))]
-    public void Offsets_of_a_deleted_topic_do_not_count_as_lost(bool isOld)
-    {
-        _isOld = isOld;
-        _broker.Run(connection => connection.CreateTopicAsync("input"));
-        CommitPlain(count: 2);
-        Assert.True(SendOffset(100, topic: "input") && Write("durable"));
-        _broker.Run(connection => connection.DeleteTopicAsync("input"));
-        Settle();
-
-        Assert.True(EndTransaction());
-    }
-
-    [Theory]
-    [MemberData(nameof(Protocols))]
-    public void A_long_transaction_retains_its_unflushed_offsets_across_a_restart(bool isOld)
-    {
-        _isOld = isOld;
-        CommitPlain(count: 2);
-        Assert.True(SendOffset(100));
+        RunExempt(() => Assert.True(Write("plain") && SendOffset(100)), isFlushed: true);
 
         LosePower(lost: "");
         _broker.World.RunFor(TimeSpan.FromSeconds(20));
@@ -317,15 +304,15 @@ public sealed class UnflushedOffsetsTests : IDisposable
         _broker.Run(async connection => Assert.Single(await connection.ReadCommittedAsync(target)));
     }
 
-    [Fact]
-    public void A_rejected_offset_does_not_count_as_lost()
+    /// <summary>Runs requests as release 0.12 served them for an exempt producer.</summary>
+    /// <param name="isFlushed">Whether their records reach the disk anyway. If not, the next power failure may lose them.</param>
+    private void RunExempt(Action requests, bool isFlushed = false)
     {
-        CommitPlain(count: 2);
-        var request = Commit(_producer, "g", "plain", 100);
-        request.Topics[0].Partitions[0].CommittedMetadata = new string('m', 5_000);
-        Assert.False(Succeeds(async connection => (await connection.CallAsync(request, version: 5)).Topics[0].Partitions[0].ErrorCode));
-
-        Assert.True(Write("durable") && EndTransaction());
+        _flushLimit = isFlushed ? int.MaxValue : Math.Min(_flushLimit, _flushes.Count);
+        _isExempt = true;
+        requests();
+        Settle();
+        _isExempt = false;
     }
 
     private void Configure(string topic, string key, string value)
@@ -362,14 +349,6 @@ public sealed class UnflushedOffsetsTests : IDisposable
         return script.Contains("commit", StringComparison.Ordinal);
     }
 
-    private List<string> FlushesOf(Action action)
-    {
-        var count = _flushes.Count;
-        action();
-        Settle();
-        return [.. _flushes.Skip(count).Select(flush => flush.Topic)];
-    }
-
     private void Settle() => _broker.World.RunFor(TimeSpan.FromMilliseconds(100));
 
     /// <param name="lost">The topics that lose their unflushed records.</param>
@@ -383,6 +362,7 @@ public sealed class UnflushedOffsetsTests : IDisposable
             file.SetLength(bytes);
         }
 
+        _flushLimit = int.MaxValue;
         _broker.Start();
         Settle();
     }
@@ -489,11 +469,9 @@ public sealed class UnflushedOffsetsTests : IDisposable
         return error == ErrorCode.None;
     }
 
-    private sealed class BrokenRule(string name) : TransactionRules
+    private sealed class ExemptingRules(Func<bool> isExempt) : TransactionRules
     {
-        public override bool MayEscalate(bool hasSeenStart) => name == nameof(MayEscalate) || base.MayEscalate(hasSeenStart);
-
-        public override bool MustFlushOffsets(int unflushedCount) =>
-            name != nameof(MustFlushOffsets) && base.MustFlushOffsets(unflushedCount);
+        public override Transaction Stored(Transaction transaction) =>
+            isExempt() ? transaction with { Exemption = FlushExemption.Granted } : transaction;
     }
 }
