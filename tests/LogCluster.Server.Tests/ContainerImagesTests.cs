@@ -50,7 +50,7 @@ public sealed class ContainerImagesTests
     [InlineData($"{Roles} KAFKA_LOG_DIR=/mine", "/var/lib/kafka", "log.dirs", null)]
     [InlineData("KAFKA_LOG_RETENTION_MS=1", "/var/lib/kafka", "log.dirs", null)]
     [InlineData(BitnamiRoles, "/bitnami", "log.dirs", "/bitnami/kafka/data")]
-    [InlineData(BitnamiRoles, "", "offsets.topic.replication.factor", "1")]
+    [InlineData(BitnamiRoles, "", "offsets.topic.replication.factor", "3")]
     [InlineData($"{BitnamiRoles} KAFKA_CFG_MAX_REQUEST_SIZE=1 KAFKA_CLIENT_PASSWORDS=", "", "node.id", "1")]
     [InlineData(BitnamiRoles, "", "ssl.client.auth", "required")]
     [InlineData($"{BitnamiRoles} KAFKA_TLS_CLIENT_AUTH=none", "", "ssl.client.auth", "none")]

@@ -10,7 +10,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, rocketmq, "
         + "amqp-limits, amqp-transactions, transactions, durability, outages, clocks, "
-        + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup, standby or quorum";
+        + "cluster, reassignments, unreplicated, expansion, network, journal, power, gateway, tiering, backup, standby or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
@@ -36,6 +36,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         ("network", 20),
         ("gateway", 20),
         ("reassignments", 40),
+        ("expansion", 40),
         ("outages", 40),
         ("tiering", 40),
         ("backup", 40),

@@ -8,6 +8,7 @@ public sealed class ClusterTests(ITestOutputHelper output)
     private const int Seeds = 25;
     private const int SeedsWithReassignments = 10;
     private const int UnreplicatedSeeds = 10;
+    private const int ExpansionSeeds = 10;
     private const int NetworkSeeds = 20;
 
     public static TheoryData<string> Bugs => BugHunt.BugsOf("cluster");
@@ -32,6 +33,9 @@ public sealed class ClusterTests(ITestOutputHelper output)
 
     [Fact]
     public void A_broker_that_returns_leads_all_partitions_that_waited_for_it() => CleanRuns.Sweep("unreplicated", UnreplicatedSeeds);
+
+    [Fact]
+    public void Topics_of_a_single_node_gain_replicas_when_brokers_join() => CleanRuns.Sweep("expansion", ExpansionSeeds);
 
     [Fact]
     public void Names_and_firewalls_fence_no_healthy_broker_and_stall_no_client()

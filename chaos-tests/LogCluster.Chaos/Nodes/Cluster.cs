@@ -20,9 +20,6 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>Few partitions and short timers, so that a trial takes seconds.</summary>
     public static readonly string[] QuickSettings =
     [
-        "default.replication.factor=3",
-        "offsets.topic.replication.factor=3",
-        "min.insync.replicas=2",
         "offsets.topic.num.partitions=3",
         "transaction.state.log.num.partitions=3",
         "group.initial.rebalance.delay.ms=0",

@@ -180,8 +180,6 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $advertised = append $advertised (printf "%sCONTROLLER://%s:%v" .prefix $host .controller) -}}
 {{- end -}}
 {{- end -}}
-{{- $copies := min 3 $root.Values.replicas -}}
-{{- $defaults := dict "default.replication.factor" $copies "offsets.topic.replication.factor" $copies "min.insync.replicas" (max 1 (sub $copies 1)) -}}
 {{- $own := dict
   "node.id" $id
   "process.roles" (join "," (compact (list (ternary "broker" "" $isBroker) (ternary "controller" "" $isController))))
@@ -239,7 +237,7 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- fail (printf "The chart manages the setting %s. Remove it from config, and use the values listeners, security, controllers, persistence or topologySpread." $key) -}}
 {{- end -}}
 {{- end -}}
-{{- range $key, $value := merge $own $root.Values.config $defaults -}}
+{{- range $key, $value := merge $own $root.Values.config -}}
 {{- $key }}={{ if kindIs "float64" $value }}{{ include "logcluster.exactJson" $value }}{{ else }}{{ toString $value | trim | replace `\` `\\` | replace "\n" `\n` }}{{ end }}
 {{ end -}}
 {{- end }}

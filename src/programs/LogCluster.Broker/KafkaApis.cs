@@ -97,7 +97,7 @@ internal sealed class KafkaApis(
     {
         var declarations = _queues.Engine.Services.Declarations;
         var topics = new TopicService(
-            new(controller, _metadata, config, settings.MakesItsOwnCluster),
+            new(controller, _metadata, config, settings) { WaitsForBrokers = !isController },
             controller,
             _metadata,
             services.Authorizer,

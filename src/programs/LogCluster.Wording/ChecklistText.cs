@@ -42,13 +42,13 @@ public static class ChecklistText
             ),
             ChecklistItem.Defaults => (
                 "the default replication factor is at least 3",
-                $"the default replication factor is too low: {named}",
-                "Set each replication factor to 3, restart, and run: logctl config alter broker --set min.insync.replicas=2"
+                $"the replication defaults are too low: {named}",
+                "Run three brokers without these settings in their files. For details, run: logctl config describe broker/ID"
             ),
             ChecklistItem.Replicas => (
                 "every topic has at least 3 replicas",
                 $"fewer than 3 replicas: {named}",
-                "Assign three brokers, and rebalance when they are in sync: logctl partitions move TOPIC --to 1,2,3 --execute"
+                "For each: logctl topics alter TOPIC --replication-factor 3 --throttle 50MB"
             ),
             ChecklistItem.MinIsr => (
                 "acks=all writes at least 2 replicas, even while a broker is down",

@@ -38,8 +38,14 @@ public static class FindingText
                 $"to continue without {Brokers(f.Absent)}, and lose the records that no other broker has: logctl partitions "
                     + "elect-leader --all --unclean --execute",
             Finding.AllInSync => "all replicas are in sync",
-            Finding.SingleReplicas f => "these topics have replication factor 1, so they are unavailable when their broker is down: "
-                + $"{Excerpt.OfNames([.. f.Topics])}",
+            Finding.SingleReplicas f => "these topics have replication factor 1, so one failed disk loses their records: "
+                + $"{Excerpt.OfNames([.. f.Topics])}. {ReplicationRemedy(f)}",
+            Finding.SettingsCompared => "the brokers run, but not all settings apply as configured",
+            Finding.FileSettingOverridden f => $"the configuration file of {Brokers(f.Brokers)} sets {f.Setting}, but the stored value "
+                + $"{f.Key}={f.Value} overrides it. {OverrideRemedy(f)}",
+            Finding.TopicDefaultDiffers f => $"the topic default {f.Key} differs between brokers: "
+                + string.Join("; ", f.Values.Select(one => $"{one.Value ?? "unset"} on {Brokers(one.Brokers)}"))
+                + ". Set the same value in every configuration file",
             Finding.Moving f => $"{Partitions(f.Partitions, "being reassigned to other brokers")}. See: logctl partitions moves",
             Finding.UnreachableFromHere f => $"broker {f.Broker.Id} is running, but {f.Broker.Address} cannot be reached from here",
             Finding.LogsTruncated f =>
@@ -230,6 +236,29 @@ public static class FindingText
             Finding.FileRefused f => f.Reason,
             _ => throw new UnreachableException($"{finding} has no sentence."),
         };
+
+    /// <summary>A list of many topics would not fit in a report, so the command then names the first ones.</summary>
+    private static string ReplicationRemedy(Finding.SingleReplicas found)
+    {
+        const int NamesMax = 100;
+        // An expression matches internal topics only if it begins with their underscores.
+        var names = found
+            .Topics.OrderBy(topic => !topic.StartsWith("__", StringComparison.Ordinal))
+            .Take(NamesMax)
+            .Select(topic => topic.Replace(".", @"\.", StringComparison.Ordinal));
+        var topics = found.Topics is [var only] ? only : $"'{string.Join('|', names)}'";
+        return $"To replicate {(found.Topics.Count > NamesMax ? $"the first {NamesMax}" : "them")}, run: "
+            + $"logctl topics alter {topics} --replication-factor {found.Factor} --throttle 50MB";
+    }
+
+    /// <summary>The cluster-wide minimum cannot be removed while eligible leader replicas are enabled.</summary>
+    private static string OverrideRemedy(Finding.FileSettingOverridden found) =>
+        "Remove the setting from the file, or apply it with: logctl config alter "
+        + (
+            found is { Key: "min.insync.replicas", Resource.Name: "" }
+                ? $"broker --set {found.Setting}"
+                : $"{found.Resource} --unset {found.Key}"
+        );
 
     private static string All(int count, string noun, string singular, string plural) =>
         count switch

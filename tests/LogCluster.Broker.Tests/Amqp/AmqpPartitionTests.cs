@@ -71,7 +71,8 @@ public sealed class AmqpPartitionTests
     [InlineData(2)]
     public void A_deposed_topology_leader_does_not_route_with_stale_bindings(int keptFollowers)
     {
-        using var cluster = WithDedicatedController();
+        // The new leader must be able to bind without a follower.
+        using var cluster = WithDedicatedController(("min.insync.replicas", "1"));
         cluster.RunAmqp(2, async admin =>
         {
             await admin.DeclareAsync("jobs");
@@ -137,9 +138,9 @@ public sealed class AmqpPartitionTests
         Assert.False(gate.IsInDoubt);
     }
 
-    private static TestCluster WithDedicatedController()
+    private static TestCluster WithDedicatedController(params (string Key, string Value)[] config)
     {
-        var cluster = TestCluster.Unstarted(["controller", "broker", "broker", "broker"]);
+        var cluster = TestCluster.Unstarted(["controller", "broker", "broker", "broker"], config);
         cluster.Overrides = id => id == 1 ? [] : [AmqpNodes.Listener];
         cluster.World.RunUntil(Task.WhenAll(Enumerable.Range(1, 4).Select(cluster.Begin)), TimeSpan.FromMinutes(1), "The start");
         return cluster;

@@ -20,7 +20,7 @@ internal static class BrokerEffects
                 ErrorCode.UnknownTopicOrPartition
             ),
             new("num.partitions", "3", async trial => (await CreateWithDefaultsAsync(trial)).NumPartitions, 3),
-            new("default.replication.factor", "2", async trial => (await CreateWithDefaultsAsync(trial)).ReplicationFactor, (short)2)
+            new("default.replication.factor", "1", async trial => (await CreateWithDefaultsAsync(trial)).ReplicationFactor, (short)1)
             {
                 Replicas = [1, 2],
             },

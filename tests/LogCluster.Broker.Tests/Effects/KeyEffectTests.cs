@@ -23,6 +23,7 @@ public sealed class KeyEffectTests
     /// </summary>
     private static readonly (string Test, string[] Keys)[] TestedElsewhere =
     [
+        ("LogCluster.Broker.Tests/Replication/ReplicaGrowthTests.cs", ["logcluster.replication.growth.bytes.per.second"]),
         (
             "LogCluster.Server.Tests/Validation/GeneratedFiles.cs",
             [

@@ -31,11 +31,12 @@ public sealed class DeathOfAllReplicasTests
         cluster.Run(async () =>
         {
             using var connection = await cluster.ConnectAsync(await cluster.UntilLedByAnotherAsync(1, "t", old: replaced));
+            // The high watermark advances only once a second replica is in sync.
+            await cluster.UntilInSyncAsync(1, "t", Replicas);
             Assert.Equal(
                 ["a", "b"],
                 Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records)
             );
-            await cluster.UntilInSyncAsync(1, "t", Replicas);
         });
     }
 

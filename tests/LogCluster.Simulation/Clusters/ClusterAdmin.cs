@@ -33,7 +33,7 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
             {
                 if (_toCreate.Count > 0)
                     await CreateAsync(_toCreate.Peek());
-                else if (Cluster.Truth.Forgotten.Count > 0 && Random.Next(2) == 0)
+                else if (Cluster.Truth.Forgotten.Count > 0 && !Cluster.Plan.Expands && Random.Next(2) == 0)
                     await ElectAnyAsync();
                 else if (Cluster.Plan.Churns)
                     await ChangeAsync();
@@ -67,7 +67,9 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
                 {
                     Name = wanted.Name,
                     NumPartitions = wanted.PartitionCount,
-                    ReplicationFactor = (short)wanted.ReplicationFactor,
+                    ReplicationFactor = (short)(
+                        wanted.ReplicationFactor == ClusterPlan.DefaultReplicationFactor ? -1 : wanted.ReplicationFactor
+                    ),
                     Configs =
                     [
                         .. wanted

@@ -2,6 +2,7 @@ using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
@@ -40,6 +41,13 @@ public static class ClusterBugList
         ["unclean-replica-elected"] = new ClusterBug { Settings = [("unclean.leader.election.enable", "true")] }
             .Under(ClusterFault.DeathOfTheLastInSync)
             .With(plan => plan.WithReplicas(2, minInSync: 1)),
+        ["default-of-one-replica"] = new() { Settings = [("default.replication.factor", "1")], Plan = ClusterPlan.Expanding },
+        ["default-minimum-of-one-replica"] = new ClusterBug { Settings = [("min.insync.replicas", "1")] }.Under(
+            ClusterFault.LeaderToFollowersCut
+        ),
+        ["topics-do-not-grow"] = ClusterBug.OfExpansion(new() { GrowsReplicas = false }),
+        ["stored-minimum-ignores-the-file"] = ClusterBug.OfExpansion(new() { FollowsFile = false }),
+        ["stored-minimum-changes-without-a-leader"] = ClusterBug.OfExpansion(new() { WaitsForLeaders = false }),
         ["producers-forgotten"] = new ClusterBug
         {
             Settings = [("producer.id.expiration.ms", "1"), ("producer.id.expiration.check.interval.ms", "1")],
@@ -170,6 +178,9 @@ internal sealed record ClusterBug
 
     public static ClusterBug OfHost(HostRules rules) =>
         new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
+
+    public static ClusterBug OfExpansion(ControllerFailpoints failpoints) =>
+        new() { Probe = _ => new NodeProbe { Node = new() { Controller = failpoints } }, Plan = ClusterPlan.Expanding };
 
     /// <summary>Returns the probe for a node id.</summary>
     public Func<int, NodeProbe> Probe { get; init; } = _ => new NodeProbe();

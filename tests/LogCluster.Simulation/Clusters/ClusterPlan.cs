@@ -26,9 +26,11 @@ internal sealed record ClusterPlan(
     /// <summary>The group commits offsets of this topic.</summary>
     public const string GroupTopic = Groups.GroupPlan.Topic;
 
-    private const int ReplicationFactor = 3;
+    /// <summary>A topic with this replication factor is created without one, so that it gets the default.</summary>
+    public const int DefaultReplicationFactor = 3;
 
-    private int InternalReplicationFactor => Math.Min(ReplicationFactor, Roles.Count);
+    /// <summary>True if the cluster starts with one node; see <see cref="ClusterExpansion"/>.</summary>
+    public bool Expands { get; init; }
 
     /// <summary>The prefix of the host names and the cluster id, which distinguishes a second cluster in the same world.</summary>
     public string Site { get; init; } = "";
@@ -62,12 +64,8 @@ internal sealed record ClusterPlan(
             ("broker.heartbeat.interval.ms", "500"),
             ("initial.broker.registration.timeout.ms", "600000"),
             ("offsets.topic.num.partitions", "1"),
-            ("offsets.topic.replication.factor", $"{InternalReplicationFactor}"),
             ("transaction.state.log.num.partitions", "2"),
-            ("transaction.state.log.replication.factor", $"{InternalReplicationFactor}"),
-            ("transaction.state.log.min.isr", $"{Math.Min(2, Roles.Count)}"),
             ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
-            ("min.insync.replicas", $"{Math.Min(2, Roles.Count)}"),
             .. FlushSettings,
             ("max.incremental.fetch.session.cache.slots", $"{FetchSessions}"),
             .. MoreSettings,
@@ -218,6 +216,17 @@ internal sealed record ClusterPlan(
         return plan with { Topics = [plan.Topics[0] with { PartitionCount = 18 }], FaultCount = 2, Members = 0, Churns = false };
     }
 
+    /// <summary>A cluster that grows from one node to three, and whose brokers die while its topics gain replicas.</summary>
+    public static ClusterPlan Expanding(Random random) =>
+        Under(random, [ClusterFault.KillOne, ClusterFault.KillLeader, ClusterFault.CleanRestart]) with
+        {
+            Roles = [ClusterNodes.BothRoles, ClusterNodes.BrokerRole, ClusterNodes.BrokerRole],
+            Expands = true,
+            FaultCount = 2,
+            Churns = false,
+            MoreSettings = [("logcluster.replication.growth.bytes.per.second", "200000")],
+        };
+
     private static TopicPlan Topic(string name, Random random, bool? inGroups, bool isStable) =>
         new(
             name,
@@ -232,7 +241,7 @@ internal sealed record ClusterPlan(
         )
         {
             FlushesInGroups = inGroups == true,
-            ReplicationFactor = ReplicationFactor,
-            MinInSyncReplicas = random.Next(5) == 0 ? 1 : 2,
+            ReplicationFactor = DefaultReplicationFactor,
+            MinInSyncReplicas = random.Next(5) == 0 ? 1 : null,
         };
 }

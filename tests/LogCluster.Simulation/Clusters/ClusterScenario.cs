@@ -49,6 +49,10 @@ public static class ClusterScenario
     public static SimulationResult RunUnreplicated(int seed, string? bug = null, bool keepTrace = false) =>
         Run(seed, ClusterPlan.Unreplicated, bug, keepTrace);
 
+    /// <summary>Runs a cluster that starts with one node, and only has the default replication settings.</summary>
+    public static SimulationResult RunExpanding(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.Expanding, bug, keepTrace);
+
     private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? bug, bool keepTrace) =>
         Run(seed, plan, ClusterBugList.Find(bug), keepTrace);
 
@@ -88,13 +92,17 @@ public static class ClusterScenario
         var (world, cluster, plan) = (workload.World, workload.Cluster, workload.Cluster.Plan);
         world.Trace($"plan: {plan} with {string.Join(", ", plan.Roles)}");
         var nemesis = new ClusterNemesis(world, cluster, plan);
-        world.RunUntil(nemesis.StartAll(), StartMax, "the first start");
+        var expansion = plan.Expands ? new ClusterExpansion(cluster) : null;
+        if (expansion is null)
+            world.RunUntil(nemesis.StartAll(), StartMax, "the first start");
+        expansion?.StartFirstNode();
         var admin = new ClusterAdmin(workload, "admin");
         List<Task> clients = [admin.Start()];
         while (!admin.HasCreated)
             world.RunFor(TimeSpan.FromMilliseconds(100));
         clients.AddRange(StartClients(workload));
         var members = StartMembers(workload);
+        expansion?.AddBrokers();
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
 
         world.Trace("repairing all faults");
@@ -103,8 +111,9 @@ public static class ClusterScenario
         foreach (var client in clients)
             world.RunUntil(client, ProgressMax, "a client after the repair");
         EndMembers(world, members);
-        cluster.WaitUntilNo(cluster.FindProblem, ProgressMax);
+        cluster.WaitUntilNo(() => cluster.FindProblem() ?? cluster.FindMissingReplica(), ProgressMax);
         cluster.MinInSync.Check();
+        expansion?.RaiseMinimumDuringOutage();
         BucketAudit.Run(cluster);
         Audit(workload, 0);
         // Sometimes another fault follows, and the nodes must still have everything.

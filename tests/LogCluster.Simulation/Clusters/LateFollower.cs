@@ -32,7 +32,7 @@ internal sealed class LateFollower(ClusterWorkload workload, string name) : Clus
         if (Cluster.Truth.Find(topic, index) is not { } placed || placed.Leader == NodeId.None)
             return;
         var (leader, led) = (placed.Leader.Value, Cluster.Truth.LedEpochNow(placed.Leader.Value, topic, index));
-        if (led <= 0)
+        if (led <= 0 || placed.Replicas.Length == 1)
             return;
         var followers = placed.Replicas.Where(replica => replica != placed.Leader).ToList();
         var follower = followers[Random.Next(followers.Count)];

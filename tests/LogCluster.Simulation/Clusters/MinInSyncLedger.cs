@@ -67,13 +67,15 @@ internal sealed class MinInSyncLedger(SimulatedWorld world, ClusterTruth truth)
     private static bool IsEnough(MetadataImage image, Uuid topic, int partition) =>
         image.FindTopic(topic) is { } found && found.Partitions.TryGetValue(partition, out var placed) && IsEnough(image, found, placed);
 
+    /// <summary>A reassignment does not change the guarantee until it completes.</summary>
     private static bool IsEnough(MetadataImage image, TopicImage topic, PartitionImage partition) =>
-        partition.InSyncReplicas.Length >= Math.Min(MinInSync(image, topic.Name), partition.Replicas.Length);
+        partition.Replicas.Length - partition.AddingReplicas.Length is var replicas
+        && partition.InSyncReplicas.Length >= Math.Min(MinInSync(image, topic.Name) ?? (replicas < 3 ? 1 : 2), replicas);
 
-    private static int MinInSync(MetadataImage image, string topic) =>
+    private static int? MinInSync(MetadataImage image, string topic) =>
         image.ConfigsOf(ConfigResource.Topic(topic)).TryGetValue("min.insync.replicas", out var value)
             ? int.Parse(value, System.Globalization.CultureInfo.InvariantCulture)
-            : 1;
+            : null;
 
     private sealed record Claim(PartitionHistory Partition, long Offset, TimeSpan SentAt, TimeSpan AcknowledgedAt);
 }

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Scenarios;
@@ -86,6 +87,13 @@ internal sealed class SimulatedCluster
             Losses.OnMachineLost(id, isDamaged: false);
     }
 
+    /// <summary>Adds a setting to the configuration file of a node.</summary>
+    public void Configure(int id, (string Key, string Value) setting) =>
+        this[id].Config = NodeConfig.Of([.. this[id].Config.Given.Select(given => (given.Key, given.Value!)), setting]) with
+        {
+            HostName = this[id].Config.HostName,
+        };
+
     /// <summary>The leader of the partition in the newest metadata; -1 without one.</summary>
     public int LeaderOf(Uuid topic, int partition) => Truth.Find(topic, partition)?.Leader.Value ?? -1;
 
@@ -158,6 +166,17 @@ internal sealed class SimulatedCluster
             World.RunFor(TimeSpan.FromMilliseconds(200));
         }
     }
+
+    /// <summary>Describes a partition with fewer replicas than planned, or else than the default; null if there is none.</summary>
+    public string? FindMissingReplica() =>
+        (
+            from topic in Truth.Newest.Topics.Values
+            let planned = Plan.Topics.FirstOrDefault(plan => plan.Name == topic.Name)?.ReplicationFactor
+            let wanted = planned ?? ClusterPlan.DefaultReplicationFactor
+            from partition in topic.Partitions
+            where partition.Value.Replicas.Length < wanted
+            select $"{topic.Name}-{partition.Key} has {partition.Value.Replicas.Length} of {wanted} replicas"
+        ).FirstOrDefault();
 
     /// <summary>The first problem that keeps the cluster from being healthy; null if there is none.</summary>
     public string? FindProblem()

@@ -41,6 +41,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("unreplicated", ClusterScenario.RunUnreplicated, []),
+        new("expansion", ClusterScenario.RunExpanding, []),
         new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
         new("gateway", (seed, _, keepTrace) => GatewayScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionBugList.Names]),

@@ -85,6 +85,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public SimulatedNode Machine { get; } = world.AddNode(name);
 
+    /// <summary>The configuration file, which the next start reads.</summary>
+    public NodeConfig Config { get; set; } = config;
+
     public NodeProbe Probe { get; init; } = new();
 
     /// <summary>True if other code of the node, and the other nodes, continue while this one changes its partitions.</summary>
@@ -152,7 +155,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
             _reloads ??= new ReloadCheck(world, Machine, () => IsSound ? _node : null);
         var disk = bug?.Wrap(Machine.Disk) ?? Machine.Disk;
         var life = _life = Machine.Context;
-        var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
+        var node = _node = new BrokerNode(Config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
             OpenS3 = _ => world.Bucket.Open(Machine),
             Probe = Probe with { Failed = OnFailure, Replication = context => Interleave(Probe.Replication(context), life) },

@@ -28,7 +28,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     public void Plan()
     {
         var isNewCluster = IsEmpty && Selection.Scope == RestoreScope.All;
-        var saved = Selection.Settings[ConfigResource.AllBrokers].Select(setting => (Key: setting.Name, setting.Value)).ToList();
+        var saved = BrokerSettingsOf(Selection).Select(setting => (setting.Key, Value: (string?)setting.Value)).ToList();
         if (isNewCluster)
             plan.BrokerSettings.AddRange(saved.Where(setting => setting.Key != HostsKey));
         PlanVirtualHosts(isNewCluster);
@@ -100,9 +100,14 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             .ToList();
     }
 
+    /// <summary>
+    /// Returns the saved cluster-wide settings. It omits a <c>min.insync.replicas</c> that a controller has stored, which would override
+    /// this cluster's files and default permanently. Earlier releases stored 1 without an origin.
+    /// </summary>
     private static ImmutableSortedDictionary<string, string> BrokerSettingsOf(Selection selection) =>
         selection
             .Settings[ConfigResource.AllBrokers]
+            .Where(one => one is not ({ Name: MinInSync.Key, Value: "1" } or { MinInSyncOrigin: not (sbyte)MinInSyncOrigin.Operator }))
             .ToImmutableSortedDictionary(one => one.Name, one => one.Value ?? "", StringComparer.Ordinal);
 
     /// <summary>Returns whether a saved limit would delete records sooner than the current one. A negative limit is unlimited.</summary>

@@ -115,6 +115,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             Name = topic.Name,
             NumPartitions = topic.Saved.Partitions.Count,
             ReplicationFactor = topic.Item.ReplicationFactor,
+            TargetReplicationFactor =
+                plan.Request.ReplicationFactor > 0 ? (short)0 : short.CreateSaturating(node.Config.DefaultReplicationFactor),
             Configs =
             [
                 .. topic

@@ -14,7 +14,7 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>A target topic for shipments. Predicts which records the topic would reject, so that they do not fail a whole batch.</summary>
-public sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
+public sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings, MinInSync MinInSync)
 {
     /// <summary>The maximum bytes of records in one batch, excluding the batch header.</summary>
     public int BatchBytesMax =>
@@ -22,14 +22,12 @@ public sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings
 
     /// <summary>Whether every partition has a leader and enough in-sync replicas.</summary>
     public bool IsWritable =>
-        Topic.Partitions.Values.All(one =>
-            one.Leader != NodeId.None && one.InSyncReplicas.Length >= Math.Min(Settings.MinInSyncReplicas, one.Replicas.Length)
-        );
+        Topic.Partitions.Values.All(one => one.Leader != NodeId.None && one.InSyncReplicas.Length >= MinInSync.RequiredOf(one));
 
     /// <summary>Looks up a topic and its settings in a metadata image. Returns null if the topic does not exist.</summary>
     public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
         image.FindTopic(name) is { } topic
-            ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
+            ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For), new MinInSync(image, config, name))
             : null;
 
     /// <summary>Returns why the topic would reject a delivery, as a clause; null if it would accept it.</summary>

@@ -137,7 +137,7 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
         var node = live.Current;
         return resource.Type switch
         {
-            ConfigResource.TopicType => ConfigDescriptions.OfTopic(entries, new TopicConfigs(node, values)),
+            ConfigResource.TopicType => ConfigDescriptions.OfTopic(entries, ConfigsOfTopic(resource.Name, new(node, values))),
             ConfigResource.BrokerType when resource.Name.Length == 0 => ConfigDescriptions.OfAllBrokers(entries, values),
             ConfigResource.BrokerType => ConfigDescriptions.OfBroker(entries, node, values),
             ConfigResource.BrokerLoggerType => BrokerLoggers.Describe(logging.Levels, entries),
@@ -145,6 +145,12 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
             _ => ConfigDescriptions.OfClientMetrics(entries, values),
         };
     }
+
+    /// <summary>While the partitions of a topic differ in their replica count, the lowest count determines the reported minimum.</summary>
+    private TopicConfigs ConfigsOfTopic(string name, TopicConfigs configs) =>
+        metadata.Current is var image && image.FindTopic(name) is { Partitions.IsEmpty: false } topic
+            ? MinInSync.Describe(configs, image, topic.Partitions.Values.Min(partition => partition.SettledReplicaCount))
+            : configs;
 }
 
 /// <summary>Validates that a broker or broker logger resource name identifies this node.</summary>

@@ -215,7 +215,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var taken = Collision($"the topic '{existing.Name}' exists; to read it as a queue, declare one with the argument x-topic");
         if (
             existing is not { IsPlaceholder: true, Partitions.Count: 1 }
-            || existing.Partitions[0].Replicas.Length < wanted.ReplicationFactor
+            || Math.Max(existing.Partitions[0].Replicas.Length, existing.Partitions[0].TargetReplicationFactor) < wanted.ReplicationFactor
             || !node.Image.ConfigsOf(resource).IsEmpty
             || !MayAdopt(queue, existing)
         )
@@ -247,7 +247,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         [
             (QueueResources.IdKey, $"{queue.Id}"),
             .. QueueResources.RequiredSettings,
-            ("min.insync.replicas", $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}"),
+            // With fewer than three replicas the topic inherits its minimum, which then rises as the topic grows.
+            .. replicas < 3 ? [] : new[] { (MinInSync.Key, $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}") },
             ("max.message.bytes", $"{AmqpMessage.BodyBytesMax + (1 << 20)}"),
             ("segment.bytes", $"{128 << 20}"),
         ];
@@ -256,6 +257,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             Name = queue.Record.Topic,
             NumPartitions = 1,
             ReplicationFactor = (short)replicas,
+            TargetReplicationFactor = QueueResources.TargetReplicationFactorIn(node.Image, node.Config),
             Configs =
             [
                 .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Key, Value = setting.Value }),

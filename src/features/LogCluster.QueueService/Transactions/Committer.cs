@@ -159,11 +159,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
             return ErrorCode.None;
         if (node.LeaderOf(topic, name.Partition) == NodeId.None)
             return ErrorCode.LeaderNotAvailable;
-        var inSyncCount = partition.InSyncReplicas.Length;
-        return
-            isWritten
-            && inSyncCount < partition.Replicas.Length
-            && inSyncCount < new TopicConfigs(node.Config, image.ConfigsOf(ConfigResource.Topic(name.Topic))).MinInsyncReplicas
+        return isWritten && partition.InSyncReplicas.Length < new MinInSync(image, node.Config, name.Topic).RequiredOf(partition)
             ? ErrorCode.NotEnoughReplicas
             : ErrorCode.None;
     }

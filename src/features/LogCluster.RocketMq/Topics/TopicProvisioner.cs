@@ -195,6 +195,7 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
             return topic;
         var replicas = source.Partitions[0].Replicas.Length - source.Partitions[0].RemovingReplicas.Length;
         topic.ReplicationFactor = (short)Math.Max(replicas, Math.Min(node.Config.DefaultReplicationFactor, node.Image.Brokers.Count));
+        topic.TargetReplicationFactor = short.CreateSaturating(node.Config.DefaultReplicationFactor);
         // The topic may get other sources, which need not share a choice of async.
         var inherited = node.Image.ConfigsOf(ConfigResource.Topic(source.Name)).Where(one => InheritedKeys.Contains(one.Key));
         foreach (var (key, value) in inherited.Where(one => one is not { Key: "flush.policy", Value: "async" }))

@@ -122,12 +122,12 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
     }
 
     /// <summary>
-    /// Builds the topic creation request. The controller rejects it until there are enough brokers for the replication factor.
+    /// Builds the topic creation request. The controller rejects it until there are enough brokers for a configured replication factor.
     /// </summary>
     private CreateTopicsRequest.CreatableTopic PlanTopic()
     {
         var topic = TopicCreator.WithDefaults(RegistryCall.Topic);
-        SystemTopic.Schemas.Complete(topic, node.Config, node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue);
+        SystemTopic.Schemas.Complete(topic, node.Config, node.Metadata.Current, node.IsOnlyNode);
         return topic;
     }
 }

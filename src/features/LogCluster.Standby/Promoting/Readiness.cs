@@ -45,11 +45,7 @@ internal sealed class Readiness(StandbyContext node, StandbyState state, PointSt
 
     private bool IsWritable(TopicImage topic, PartitionImage partition) =>
         node.Image.LeaderForClients(partition) != NodeId.None
-        && partition.InSyncReplicas.Length
-            >= Math.Min(
-                partition.Replicas.Length,
-                new TopicConfigs(node.Backup.Config, node.Image.ConfigsOf(ConfigResource.Topic(topic.Name))).MinInsyncReplicas
-            );
+        && partition.InSyncReplicas.Length >= new MinInSync(node.Image, node.Backup.Config, topic.Name).RequiredOf(partition);
 
     private async Task AddPointAsync(StandbyReport report, Assessment assessment, IndexedPoint stored)
     {

@@ -14,6 +14,9 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>The partitions that <c>follower.replication.throttled.replicas</c> throttles on this node.</summary>
     public ThrottledPartitions ThrottledAsFollower { get; init; } = ThrottledPartitions.None;
 
+    /// <summary>Whether the controller is adding replicas to this partition, which the leader throttles until they are in sync.</summary>
+    public bool IsGrowing { get; init; }
+
     /// <summary>
     /// An additional check for each batch before it is appended. Null for ordinary topics, which accept every valid batch.
     /// </summary>

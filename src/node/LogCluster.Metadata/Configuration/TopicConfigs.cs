@@ -8,10 +8,17 @@ namespace LogCluster.Metadata.Configuration;
 public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<string, string> overrides)
 {
     private const string TieringKey = "remote.storage.enable";
+    private const string MinInSyncKey = "min.insync.replicas";
 
     public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(
         StringComparer.Ordinal
     );
+
+    /// <summary>The value that replaces the cluster's <c>min.insync.replicas</c>; null if there is none.</summary>
+    private string? AutomaticMinInSync { get; init; }
+
+    /// <summary>Returns a copy in which the inherited <c>min.insync.replicas</c> has another value, but the same source.</summary>
+    internal TopicConfigs WithMinInSync(int value) => new(node, overrides) { AutomaticMinInSync = $"{value}" };
 
     /// <summary>The topic settings that are visible to clients.</summary>
     public IEnumerable<ConfigDefinition> Described =>
@@ -51,13 +58,18 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             return new ConfigValue(key, own.Trim(), ConfigSource.DynamicTopic, "topic");
         var definition = Definition(key);
         var given = node.Chain(definition.Synonyms).FirstOrDefault(value => value.Source != ConfigSource.Default);
-        return given is not null
-            ? given with
-            {
-                Value = Convert(given.Key, given.Value!),
-            }
-            : new ConfigValue(key, definition.Default, ConfigSource.Default, "default");
+        return Resolve(
+            given is not null
+                ? given with
+                {
+                    Value = Convert(given.Key, given.Value!),
+                }
+                : new ConfigValue(key, definition.Default, ConfigSource.Default, "default")
+        );
     }
+
+    private ConfigValue Resolve(ConfigValue inherited) =>
+        AutomaticMinInSync is not null && inherited.Key == MinInSyncKey ? inherited with { Value = AutomaticMinInSync } : inherited;
 
     /// <summary>
     /// The values of a key in order of precedence: the topic's, then the broker's under each synonym, each in the unit of its own key. Like
@@ -66,7 +78,9 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     public IReadOnlyList<ConfigValue> Chain(string key)
     {
         var synonyms = Definition(key).Synonyms;
-        var ofNode = node.Chain(synonyms).SkipWhile(value => value.Key != synonyms[0]);
+        var ofNode = node.Chain(synonyms)
+            .SkipWhile(value => value.Key != synonyms[0])
+            .Select((value, at) => at == 0 ? Resolve(value) : value);
         return overrides.TryGetValue(key, out var own)
             ? [new ConfigValue(key, own, ConfigSource.DynamicTopic, "topic"), .. ofNode]
             : [.. ofNode];

@@ -15,6 +15,9 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 public sealed class ClusterController : IStateMachine
 {
+    /// <summary>The interval at which the controller applies the replication defaults to its current brokers and configuration.</summary>
+    private const long DefaultsIntervalMs = 1_000;
+
     private readonly Random _random;
     private readonly ControllerState _state;
     private readonly BrokerSupervisor _brokers;
@@ -76,8 +79,17 @@ public sealed class ClusterController : IStateMachine
         _elections.OnLeading(timers);
         _mutations = new MutationQuotas(() => (_state.Image, _state.Defaults.Config, timers.ElapsedMs));
         DelegationTokens.ScheduleRemoval(_state, timers);
+        ScheduleDefaults(timers);
         return Bootstrap();
     }
+
+    private void ScheduleDefaults(HostTimers timers) => timers.Schedule(DefaultsIntervalMs, () =>
+        {
+            ScheduleDefaults(timers);
+            // Growth decides on the current minimum, so it waits for the next pass if that changes.
+            var records = StoredMinInSync.Update(_state) is [_, ..] update ? update : new ReplicaGrowth(_state).Decide();
+            return new MetadataDecision<NoReply>(default, records);
+        });
 
     public void Reset() => _state.Reset();
 

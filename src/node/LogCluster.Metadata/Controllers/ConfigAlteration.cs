@@ -117,7 +117,11 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             .. old.Keys.Where(key => !values.ContainsKey(key)).Select(key => resource.ToRecord(key, null)),
             .. named
                 .Where(setting => old.GetValueOrDefault(setting.Key) == values.GetValueOrDefault(setting.Key))
-                .Select(setting => claims.TakeOver(image, resource, setting.Key, setting.Value))
+                .Select(setting =>
+                    StoredMinInSync.IsClaimedBy(image, resource, setting.Key)
+                        ? resource.ToRecord(setting.Key, old[setting.Key])
+                        : claims.TakeOver(image, resource, setting.Key, setting.Value)
+                )
                 .OfType<ConfigRecord>(),
         ];
         if (_budget.Add(changes) is { } tooMuch)

@@ -62,6 +62,12 @@ internal sealed class ControllerState
     public ClusterView View =>
         new(Image, Defaults.Config, Sessions.BeingFenced) { Unheard = Sessions.Unheard, LastContacts = Sessions.LastContacts };
 
+    /// <summary>Whether every partition has a leader that is known to be alive.</summary>
+    public bool HasAllLeaders =>
+        Index.Leaderless.Count == 0
+        && View is var view
+        && Image.Brokers.Keys.Where(Index.LeadsAnyPartition).All(broker => view.IsActive(broker) && !view.Unheard.Contains(broker));
+
     public void Apply(IMetadataRecord record, long offset)
     {
         if (record is RemoveTopicRecord removed && Image.FindTopic(removed.TopicId) is { } topic)
@@ -114,11 +120,11 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
     /// <summary>The SCRAM users that the configuration adds to a new cluster.</summary>
     public IReadOnlyList<IMetadataRecord> InitialUsers { get; init; } = [];
 
+    public ControllerFailpoints Failpoints { get; init; } = ControllerFailpoints.None;
+
     public NodeId Self => Config.NodeId;
 
     public int PartitionCount => Config.NumPartitions;
-
-    public int ReplicationFactor => Config.DefaultReplicationFactor;
 
     /// <summary>Returns a copy with the dynamic values that the image has for this node and for all brokers.</summary>
     public ControllerDefaults With(MetadataImage image) =>

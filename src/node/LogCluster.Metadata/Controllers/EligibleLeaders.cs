@@ -11,8 +11,6 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal static class EligibleLeaders
 {
-    public const string MinInSyncReplicas = "min.insync.replicas";
-
     /// <summary>
     /// Returns the records required to enable eligible leader replicas. They set a cluster-wide min.insync.replicas, and remove per-broker
     /// overrides.
@@ -20,17 +18,18 @@ internal static class EligibleLeaders
     public static IEnumerable<IMetadataRecord> RecordsToEnable(
         MetadataImage image,
         NodeConfig config,
-        IEnumerable<FeatureLevelRecord> levels
+        IEnumerable<FeatureLevelRecord> levels,
+        bool storesOrigin
     )
     {
         if (levels.All(level => level.Name != ClusterView.EligibleLeaderReplicas || level.FeatureLevel == 0))
             yield break;
-        if (!image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MinInSyncReplicas))
-            yield return ConfigResource.AllBrokers.ToRecord(MinInSyncReplicas, config.Text(MinInSyncReplicas));
+        if (!image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MinInSync.Key))
+            yield return StoredMinInSync.First(image, config, storesOrigin);
         foreach (var (resource, configs) in image.Configs)
         {
-            if (resource.Type == ConfigResource.BrokerType && resource.Name.Length > 0 && configs.ContainsKey(MinInSyncReplicas))
-                yield return resource.ToRecord(MinInSyncReplicas, null);
+            if (resource.Type == ConfigResource.BrokerType && resource.Name.Length > 0 && configs.ContainsKey(MinInSync.Key))
+                yield return resource.ToRecord(MinInSync.Key, null);
         }
     }
 
@@ -41,8 +40,8 @@ internal static class EligibleLeaders
     {
         if (!IsEnabled(image))
             return null;
-        var old = image.ConfigsOf(broker).GetValueOrDefault(MinInSyncReplicas);
-        var now = values.GetValueOrDefault(MinInSyncReplicas);
+        var old = image.ConfigsOf(broker).GetValueOrDefault(MinInSync.Key);
+        var now = values.GetValueOrDefault(MinInSync.Key);
         if (broker.Name.Length > 0 && now != old)
             return "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
         return broker.Name.Length == 0 && now is null && old is not null
@@ -56,7 +55,7 @@ internal static class EligibleLeaders
     /// </summary>
     public static IMetadataRecord? RecordAfterChange(MetadataImage image, ConfigResource resource, string key)
     {
-        if (key != MinInSyncReplicas || !IsEnabled(image))
+        if (key != MinInSync.Key || !IsEnabled(image))
             return null;
         return resource.Type switch
         {

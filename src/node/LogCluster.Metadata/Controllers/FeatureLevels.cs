@@ -175,7 +175,7 @@ internal static class BootstrapRecords
         [
             .. withOwnLevel,
             .. defaults.InitialUsers,
-            .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels),
+            .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels, storesOrigin: true),
         ];
     }
 }

@@ -38,7 +38,16 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
                 records.Add(new() { Name = update.Feature, FeatureLevel = update.MaxVersionLevel });
         }
 
-        return new(response, request.ValidateOnly ? [] : [.. records, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]);
+        return new(response, request.ValidateOnly ? [] : [.. records, .. RecordsAfter(records)]);
+    }
+
+    /// <summary>Returns the changes of the stored <c>min.insync.replicas</c> that new feature levels require.</summary>
+    private IEnumerable<IMetadataRecord> RecordsAfter(List<FeatureLevelRecord> levels)
+    {
+        var wasFinalized = image.IsFinalizedAt(ReleaseLevel.V013);
+        var finalizes = !wasFinalized && levels.Exists(level => level.OwnLevel >= (short)ReleaseLevel.V013);
+        var records = EligibleLeaders.RecordsToEnable(image, defaults.Config, levels, storesOrigin: wasFinalized || finalizes);
+        return finalizes && StoredMinInSync.AtFinalization(image, defaults.Config) is { } origin ? records.Append(origin) : records;
     }
 
     private NodeId Controller => defaults.Self;

@@ -112,6 +112,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             var index = topic.Partitions.Count + records.Count;
             if (ReplicaAssignment.TryCreateRecord(_view, topic.Id, index, replicas) is not { } record)
                 return ReplicaAssignment.NoActiveReplica(index);
+            record.TargetReplicationFactor = topic.Partitions[0].TargetReplicationFactor;
             records.Add(record);
         }
 

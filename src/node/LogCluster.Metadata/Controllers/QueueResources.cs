@@ -46,10 +46,21 @@ public static class QueueResources
     /// <summary>Returns the replication factor for a queue's topic: that of the topology topic, but at least the cluster default.</summary>
     public static int ReplicationFactorIn(MetadataImage image, NodeConfig config) =>
         Math.Max(
-            config.DefaultReplicationFactor,
+            ReplicationDefaults.FactorOf(image, config),
             image.FindTopic(SystemTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
                 ? topology.Replicas.Length - topology.RemovingReplicas.Length
                 : Math.Min(config.Int(SystemTopic.AmqpTopology.ReplicationKey), image.Brokers.Count)
+        );
+
+    /// <summary>Returns the replication factor to which a queue's topic grows when brokers join.</summary>
+    public static short TargetReplicationFactorIn(MetadataImage image, NodeConfig config) =>
+        short.CreateSaturating(
+            Math.Max(
+                config.DefaultReplicationFactor,
+                image.FindTopic(SystemTopic.AmqpTopology.Name)?.Partitions[0].TargetReplicationFactor is { } target and not 0
+                    ? target
+                    : config.Int(SystemTopic.AmqpTopology.ReplicationKey)
+            )
         );
 
     /// <summary>Returns INVALID_CONFIG if a client sets a queue id on a new topic; otherwise null.</summary>

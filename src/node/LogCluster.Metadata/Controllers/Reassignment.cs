@@ -3,6 +3,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -152,11 +153,19 @@ internal sealed class Reassignment(ControllerState state)
 
     private void Add(TopicImage topic, int index, PartitionChangeBuilder builder)
     {
-        if (builder.Build() is not { } change)
+        var (partition, change) = (topic.Partitions[index], builder.Build());
+        if (change is null)
             return;
+        // An operator who changes the replica count, or cancels its growth, overrides the default for good.
+        if (builder.Replicas.Count - builder.RemovingReplicas.Count != partition.ReplicationFactor && MayGrow(topic, partition))
+            change.TargetReplicationFactor = PartitionImage.FixedReplicationFactor;
         _changed.Add(new TopicIdPartition(topic.Id, index));
         _records.Add(change);
     }
+
+    private bool MayGrow(TopicImage topic, PartitionImage partition) =>
+        _image.IsFinalizedAt(ReleaseLevel.V013)
+        && (partition.TargetReplicationFactor > 0 || SystemTopic.Find(topic.Name, _image) is not null);
 
     private static ListPartitionReassignmentsResponse.OngoingPartitionReassignment Describe(int index, PartitionImage partition) =>
         new()

@@ -127,6 +127,7 @@ internal sealed class StandbyAlteration(ControllerState state, Random random)
             Name = change.Name,
             NumPartitions = change.LeaderEpochs.Count,
             ReplicationFactor = change.ReplicationFactor,
+            TargetReplicationFactor = short.CreateSaturating(state.Defaults.Config.DefaultReplicationFactor),
             Configs = settings.ConvertAll(one => new CreateTopicsRequest.CreatableTopicConfig { Name = one.Name, Value = one.Value }),
         };
         var creation = new TopicCreation(state, random, allowance: null, new(null), isOfNode: true) { IsOfStandby = true };

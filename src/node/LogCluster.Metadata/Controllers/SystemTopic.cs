@@ -19,7 +19,6 @@ public sealed class SystemTopic
 {
     private const string PolicyKey = "cleanup.policy";
     private const string RetentionKey = "retention.ms";
-    private const string MinInSyncKey = "min.insync.replicas";
 
     private SystemTopic(string name, string contents) => (Name, Contents) = (name, contents);
 
@@ -28,7 +27,7 @@ public sealed class SystemTopic
         {
             IsInternal = true,
             RequiredSettings = [(PolicyKey, "compact")],
-            DefaultSettings = (_, _) => [("compression.type", "producer")],
+            DefaultSettings = [("compression.type", "producer")],
             FindDependent = FindQueues,
         };
 
@@ -38,12 +37,8 @@ public sealed class SystemTopic
             IsInternal = true,
             ConfigPrefix = "transaction.state.log",
             RequiredSettings = [(PolicyKey, "compact")],
-            DefaultSettings = (config, _) =>
-                [
-                    ("compression.type", "uncompressed"),
-                    (MinInSyncKey, $"{config.TransactionStateLogMinIsr}"),
-                    ("unclean.leader.election.enable", "false"),
-                ],
+            MinInSyncKey = "transaction.state.log.min.isr",
+            DefaultSettings = [("compression.type", "uncompressed"), ("unclean.leader.election.enable", "false")],
         };
 
     /// <summary>The delivery state of share groups and queues. The share coordinator deletes old records itself (KIP-932).</summary>
@@ -53,8 +48,8 @@ public sealed class SystemTopic
             IsInternal = true,
             ConfigPrefix = "share.coordinator.state.topic",
             RequiredSettings = [(PolicyKey, "delete"), (RetentionKey, "-1")],
-            DefaultSettings = (config, _) =>
-                [("compression.type", "producer"), (MinInSyncKey, $"{config.ShareCoordinatorStateTopicMinIsr}")],
+            MinInSyncKey = "share.coordinator.state.topic.min.isr",
+            DefaultSettings = [("compression.type", "producer")],
             FindDependent = FindQueues,
         };
 
@@ -66,7 +61,7 @@ public sealed class SystemTopic
             IsAlwaysDurable = true,
             PartitionCount = 1,
             RequiredSettings = [(PolicyKey, "compact"), ("delete.retention.ms", "3600000")],
-            DefaultSettings = (_, _) => [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", $"{8 << 20}")],
+            DefaultSettings = [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", $"{8 << 20}")],
             FindDependent = FindQueues,
         };
 
@@ -93,13 +88,8 @@ public sealed class SystemTopic
             PartitionCount = 1,
             Rejection = ErrorCode.InvalidRequest,
             RequiredSettings = [(PolicyKey, "compact")],
-            DefaultSettings = (_, replicas) =>
-                [
-                    ("flush.policy", "group"),
-                    (MinInSyncKey, replicas < 3 ? "1" : "2"),
-                    ("segment.bytes", $"{64 << 20}"),
-                    ("unclean.leader.election.enable", "false"),
-                ],
+            RequiresTwoCopies = true,
+            DefaultSettings = [("flush.policy", "group"), ("segment.bytes", $"{64 << 20}"), ("unclean.leader.election.enable", "false")],
             // The registry does not use a topic with several partitions, and only a deletion can repair one.
             FindDependent = (name, image) =>
                 image.FindTopic(name) is { Partitions.Count: > 1 }
@@ -117,8 +107,8 @@ public sealed class SystemTopic
             IgnoresRetention = true,
             PartitionCount = 1,
             RequiredSettings = [(PolicyKey, "delete")],
-            DefaultSettings = (_, replicas) =>
-                [(MinInSyncKey, replicas < 3 ? "1" : "2"), ("segment.bytes", $"{8 << 20}"), ("unclean.leader.election.enable", "false")],
+            RequiresTwoCopies = true,
+            DefaultSettings = [("segment.bytes", $"{8 << 20}"), ("unclean.leader.election.enable", "false")],
             FindDependent = (name, image) => image.Standby.IsCoordinated() ? $"The standby requires {name}." : null,
         };
 
@@ -146,6 +136,12 @@ public sealed class SystemTopic
     /// <summary>The broker setting for the default replication factor.</summary>
     public string ReplicationKey => ConfigPrefix + ".replication.factor";
 
+    /// <summary>The broker setting for the topic's <c>min.insync.replicas</c>; null if there is none.</summary>
+    internal string? MinInSyncKey { get; private init; }
+
+    /// <summary>Whether a topic with three replicas gets <c>min.insync.replicas=2</c> even if the cluster's value is lower.</summary>
+    private bool RequiresTwoCopies { get; init; }
+
     /// <summary>The error for a request that adds partitions.</summary>
     public Fault RepartitionFault =>
         new(Rejection ?? ErrorCode.InvalidPartitions, $"{Name} must keep its partition count, or the cluster loses track of {Contents}.");
@@ -162,10 +158,8 @@ public sealed class SystemTopic
     /// <summary>The error code for all rejected changes; null for the usual code of each operation.</summary>
     private ErrorCode? Rejection { get; init; }
 
-    /// <summary>
-    /// Builds the topic's additional default settings for a given replication factor. Null if the creator must supply all settings.
-    /// </summary>
-    private Func<NodeConfig, int, (string Key, string Value)[]>? DefaultSettings { get; init; }
+    /// <summary>The topic's additional default settings. Null if the creator must supply all settings.</summary>
+    private (string Key, string Value)[]? DefaultSettings { get; init; }
 
     /// <summary>Explains what prevents the deletion of the named topic; null if nothing does.</summary>
     private Func<string, MetadataImage, string?> FindDependent { get; init; } = (_, _) => null;
@@ -188,22 +182,28 @@ public sealed class SystemTopic
     public static bool HasReservedPrefix(string name) => name is ['_' or '.', '_' or '.', ..];
 
     /// <summary>
-    /// Fills the unspecified fields of a topic creation request with this system topic's defaults. The replication factor never grows by
-    /// itself, so the controller rejects the topic until enough brokers are registered, as in Kafka.
+    /// Fills the unspecified fields of a topic creation request with this system topic's defaults. If the replication factor is
+    /// configured, the controller rejects the topic until enough brokers are registered, as in Kafka.
     /// </summary>
-    /// <param name="replicasMax">Limits the default replication factor.</param>
-    public void Complete(CreateTopicsRequest.CreatableTopic topic, NodeConfig config, int replicasMax = int.MaxValue)
+    /// <param name="isOnlyNode">No other node is configured, so even a configured replication factor is limited to the brokers.</param>
+    public void Complete(CreateTopicsRequest.CreatableTopic topic, NodeConfig config, MetadataImage image, bool isOnlyNode = false)
     {
         if (DefaultSettings is null)
             return;
         if (topic is { NumPartitions: -1, Assignments: [] })
             topic.NumPartitions = PartitionCount ?? config.Int(ConfigPrefix + ".num.partitions");
         if (topic is { ReplicationFactor: -1, Assignments: [] })
-            topic.ReplicationFactor = (short)Math.Min(config.Int(ReplicationKey), replicasMax);
+        {
+            var factor = ReplicationDefaults.FactorOf(image, config, ReplicationKey);
+            topic.ReplicationFactor = (short)(isOnlyNode ? ReplicationDefaults.LimitToBrokers(factor, image) : factor);
+            topic.TargetReplicationFactor = (short)config.Int(ReplicationKey);
+        }
+
         (string, string)[] settings =
         [
             .. RequiredSettings,
-            .. DefaultSettings(config, topic.Assignments is [var first, ..] ? first.BrokerIds.Count : topic.ReplicationFactor),
+            .. DefaultSettings,
+            .. MinInSyncOf(config, topic.Assignments is [var first, ..] ? first.BrokerIds.Count : topic.ReplicationFactor),
             ("segment.bytes", config.Text(ConfigPrefix + ".segment.bytes")!),
         ];
         foreach (var (key, value) in settings)
@@ -212,6 +212,13 @@ public sealed class SystemTopic
                 topic.Configs.Add(new() { Name = key, Value = value });
         }
     }
+
+    /// <summary>Unless configured, a topic with fewer than three replicas inherits its minimum, which then rises as it grows.</summary>
+    private (string Key, string Value)[] MinInSyncOf(NodeConfig config, int replicas) =>
+        MinInSyncKey is not null && config.IsGiven(MinInSyncKey) ? [(MinInSync.Key, config.Text(MinInSyncKey)!)]
+        : (MinInSyncKey is not null || RequiresTwoCopies) && MinInSync.DefaultFor(replicas) is > 1 and var minimum
+            ? [(MinInSync.Key, $"{minimum}")]
+        : [];
 
     /// <summary>Returns an error while a feature depends on the topic; null if it may be deleted.</summary>
     public Fault? FaultOfDeletion(MetadataImage image) =>

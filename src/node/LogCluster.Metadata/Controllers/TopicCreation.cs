@@ -72,7 +72,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other) && other != topic.Name)
             return Reject(topic, ErrorCode.InvalidTopicException, $"Topic '{topic.Name}' collides with existing topic: {other}");
         var system = SystemTopic.Find(topic.Name, _image);
-        system?.Complete(topic, _defaults.Config);
+        system?.Complete(topic, _defaults.Config, _image);
         var configs = topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value));
         if (TopicConfigs.Validate(_defaults.Config, configs) is { } badConfig)
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
@@ -116,7 +116,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var keepsEpoch =
             topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
         var firstEpoch = keepsEpoch ? 0 : _deletedEpochs.NextOf(topic.Name);
-        partitions.ForEach(partition => partition.LeaderEpoch = firstEpoch);
+        var target = TargetOf(topic, system, placement[0].Length);
+        partitions.ForEach(partition => (partition.LeaderEpoch, partition.TargetReplicationFactor) = (firstEpoch, target));
         if (!validateOnly)
             _records.AddRange([
                 new TopicRecord
@@ -130,6 +131,24 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             ]);
         return Accept(topic, id, placement);
     }
+
+    /// <summary>Returns the <see cref="PartitionImage.TargetReplicationFactor"/> for the partitions of a new topic.</summary>
+    private short TargetOf(CreateTopicsRequest.CreatableTopic topic, SystemTopic? system, int factor)
+    {
+        if (!_image.IsFinalizedAt(ReleaseLevel.V013))
+            return 0;
+        var target = DefaultFactorOf(topic);
+        // A system topic without a target would grow to the default.
+        if (system is not null)
+            return target > 0 ? target : PartitionImage.FixedReplicationFactor;
+        return target > factor ? target : (short)0;
+    }
+
+    /// <summary>Returns the default replication factor for a topic, whatever the cluster size; 0 if the client chose the replicas.</summary>
+    private short DefaultFactorOf(CreateTopicsRequest.CreatableTopic topic) =>
+        topic is { ReplicationFactor: -1, Assignments: [] }
+            ? short.CreateSaturating(_defaults.Config.DefaultReplicationFactor)
+            : Math.Max(topic.TargetReplicationFactor, (short)0);
 
     private Fault? FaultOfStandby(CreateTopicsRequest.CreatableTopic topic) =>
         StandbyTopics.FaultOfCreation(topic.Name, _image) ?? StandbyTopics.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic));
@@ -146,8 +165,11 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var count = topic.NumPartitions == -1 ? _defaults.PartitionCount : topic.NumPartitions;
         if (_budget.Spend(count) is { } tooMany)
             return tooMany;
-        var factor = topic.ReplicationFactor == -1 ? _defaults.ReplicationFactor : topic.ReplicationFactor;
-        var placer = new ReplicaPlacer(_view, random);
+        var factor = topic.ReplicationFactor == -1 ? ReplicationDefaults.FactorOf(_image, _defaults.Config) : topic.ReplicationFactor;
+        var placer = new ReplicaPlacer(_view, random, defaultFactor: DefaultFactorOf(topic) > 0 ? factor : 0);
+        // Cordoned brokers accept no replicas, so the default adapts to the others.
+        if (topic.ReplicationFactor == -1 && !_defaults.Config.IsGiven(ReplicationDefaults.Key))
+            factor = Math.Min(factor, Math.Max(1, placer.BrokerCount));
         if (placer.FaultOf(factor) is { } fault)
             return new(ErrorCode.InvalidReplicationFactor, $"Unable to replicate the partition {factor} time(s): {fault}");
         for (var index = 0; index < count; index++)
@@ -205,7 +227,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     )
     {
         var overrides = OverridesOf(topic);
-        var effective = new TopicConfigs(_defaults.Config, overrides);
+        var effective = MinInSync.Describe(new TopicConfigs(_defaults.Config, overrides), _image, placement[0].Length);
         return new CreateTopicsResponse.CreatableTopicResult
         {
             Name = topic.Name,

@@ -56,6 +56,17 @@ public sealed record MetadataImage
     /// </summary>
     public bool IsFinalizedAt(ReleaseLevel release) => OwnLevel >= (short)release;
 
+    /// <summary>Whether a registered broker or controller runs Apache Kafka, including nodes that are down.</summary>
+    public bool HasKafkaNode =>
+        Brokers.Values.Any(broker => ReleaseLevels.IsKafka(broker.Features))
+        || Controllers.Values.Any(controller => ReleaseLevels.IsKafka(controller.Features));
+
+    /// <summary>Returns whether every node runs this release or a later one. Kafka may return to a finalized cluster.</summary>
+    public bool RunsOnly(ReleaseLevel release) => IsFinalizedAt(release) && !HasKafkaNode;
+
+    /// <summary>Who chose the cluster-wide <c>min.insync.replicas</c> in <see cref="Configs"/>.</summary>
+    public MinInSyncOrigin MinInSyncOrigin { get; init; }
+
     /// <summary>The first producer id that no broker has received yet (KIP-730).</summary>
     public long NextProducerId { get; init; }
 

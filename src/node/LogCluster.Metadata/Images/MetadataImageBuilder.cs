@@ -148,6 +148,13 @@ public sealed class MetadataImageBuilder
                 };
                 break;
         }
+
+        // Kafka applies the stored minimum to every topic, so all nodes must do the same from this record on.
+        if (
+            record is RegisterBrokerRecord or RegisterControllerRecord
+            && _image is { MinInSyncOrigin: MinInSyncOrigin.ReplicationFactor, HasKafkaNode: true }
+        )
+            _image = _image with { MinInSyncOrigin = MinInSyncOrigin.Controller };
     }
 
     private ImmutableSortedDictionary<int, PartitionImage>.Builder Partitions(Uuid topicId)
@@ -227,6 +234,8 @@ public sealed class MetadataImageBuilder
         };
         if (resource.Type == ConfigResource.TopicType && _image.FindTopic(resource.Name) is { } topic)
             ChangedTopics.Add(topic.Id);
+        if (resource == ConfigResource.AllBrokers && config.Name == MinInSync.Key)
+            _image = _image with { MinInSyncOrigin = (MinInSyncOrigin)config.MinInSyncOrigin };
         if (resource != ConfigResource.AllBrokers || config.Name != StandbyKeys.State)
             return;
         _image = _image with { Standby = StandbyKeys.Decode<StandbyState>(config.Value) };

@@ -52,7 +52,12 @@ public static class MetadataImageRecords
         foreach (var (resource, values) in image.Configs)
         {
             foreach (var (name, value) in values)
-                yield return image.Owners.RecordOf(resource, name, value);
+            {
+                var record = image.Owners.RecordOf(resource, name, value);
+                if (resource == ConfigResource.AllBrokers && name == MinInSync.Key)
+                    record.MinInSyncOrigin = (sbyte)image.MinInSyncOrigin;
+                yield return record;
+            }
         }
 
         // It does not matter which broker received the last block.
@@ -161,6 +166,7 @@ public static class MetadataImageRecords
             Directories = [.. partition.Replicas.Select(partition.DirectoryOf)],
             EligibleLeaderReplicas = IdsOrNull(partition.EligibleLeaderReplicas),
             LastKnownElr = IdsOrNull(partition.LastKnownEligibleLeaderReplicas),
+            TargetReplicationFactor = partition.TargetReplicationFactor,
         };
 
     private static List<int> Ids(IReadOnlyList<NodeId> nodes) => [.. nodes.Select(node => node.Value)];

@@ -7,6 +7,9 @@ namespace LogCluster.Metadata.Images;
 /// <summary>One partition as the metadata log describes it. Immutable.</summary>
 public sealed record PartitionImage
 {
+    /// <summary>The <see cref="TargetReplicationFactor"/> of a partition whose replica count an operator has chosen.</summary>
+    public const short FixedReplicationFactor = -1;
+
     public required ImmutableArray<NodeId> Replicas { get; init; }
 
     public required ImmutableArray<NodeId> InSyncReplicas { get; init; }
@@ -38,6 +41,18 @@ public sealed record PartitionImage
 
     /// <summary>The replication factor; during a reassignment, that of its target.</summary>
     public int ReplicationFactor => Replicas.Length - RemovingReplicas.Length;
+
+    /// <summary>The replica count; during a reassignment, that before its start.</summary>
+    public int SettledReplicaCount => Replicas.Length - AddingReplicas.Length;
+
+    /// <summary>
+    /// The replica count to which the controller grows the partition when brokers join. It is 0 if none was stored, or
+    /// <see cref="FixedReplicationFactor"/>.
+    /// </summary>
+    public short TargetReplicationFactor { get; init; }
+
+    /// <summary>Whether the controller is adding replicas to reach <see cref="TargetReplicationFactor"/>.</summary>
+    public bool IsGrowing => TargetReplicationFactor > 0 && AddingReplicas.Length > RemovingReplicas.Length;
 
     /// <summary>
     /// Whether it is unknown, after metadata loss, which replicas have all records. The replica with the most complete log is then elected.
@@ -101,6 +116,7 @@ internal static class PartitionChanges
             LeaderEpoch = new LeaderEpoch(record.LeaderEpoch),
             PartitionEpoch = record.PartitionEpoch,
             LeaderRecoveryState = record.LeaderRecoveryState,
+            TargetReplicationFactor = record.TargetReplicationFactor,
         };
 
     /// <summary>
@@ -121,6 +137,7 @@ internal static class PartitionChanges
             PartitionEpoch = old.PartitionEpoch + 1,
             LeaderRecoveryState =
                 change.LeaderRecoveryState == RecoveryStateUnchanged ? old.LeaderRecoveryState : change.LeaderRecoveryState,
+            TargetReplicationFactor = change.TargetReplicationFactor == 0 ? old.TargetReplicationFactor : change.TargetReplicationFactor,
         };
 
     private static ImmutableArray<NodeId> Nodes(List<int> ids) => [.. ids.Select(id => new NodeId(id))];

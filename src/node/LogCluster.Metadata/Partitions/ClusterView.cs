@@ -57,8 +57,8 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
     public Election ElectionFor(TopicImage topic) => AllowsUncleanElection(topic) ? Election.Unclean : Election.Online;
 
     /// <summary>Returns the number of in-sync replicas that acks=all requires, capped at the replica count.</summary>
-    public int MinInSyncReplicas(TopicImage topic) =>
-        Math.Min(ConfigsOf(topic).MinInsyncReplicas, topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue);
+    public int MinInSyncReplicas(TopicImage topic, PartitionImage partition) =>
+        new MinInSync(Image, Config, topic.Name).RequiredOf(partition);
 
     private TopicConfigs ConfigsOf(TopicImage topic) => new(Config, Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
 }

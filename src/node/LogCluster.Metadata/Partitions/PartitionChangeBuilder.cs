@@ -43,7 +43,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         var (record, old) = (new PartitionChangeRecord { TopicId = topic.Id, PartitionId = index }, topic.Partitions[index]);
         if (!isClean)
             record.Leader = old.Leader.Value;
-        if (!old.LastKnownEligibleLeaderReplicas.IsEmpty && cluster.MinInSyncReplicas(topic) <= 1)
+        if (!old.LastKnownEligibleLeaderReplicas.IsEmpty && cluster.MinInSyncReplicas(topic, old) <= 1)
             record.LastKnownElr = [];
         return IsEmpty(record) ? null : record;
     }
@@ -77,7 +77,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         if (!cluster.TracksEligibleLeaders)
             return;
         _eligible =
-            InSyncReplicas.Count >= cluster.MinInSyncReplicas(topic)
+            InSyncReplicas.Count >= cluster.MinInSyncReplicas(topic, old)
                 ? []
                 :
                 [
@@ -98,7 +98,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         {
             InSyncReplicas = [leader];
             // A leader that may commit alone soon has records that the others lack.
-            _eligible = cluster.MinInSyncReplicas(topic) <= 1 ? [] : [.. _eligible.Where(replica => replica != leader)];
+            _eligible = cluster.MinInSyncReplicas(topic, old) <= 1 ? [] : [.. _eligible.Where(replica => replica != leader)];
         }
 
         if (!_isUnclean)
@@ -192,7 +192,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     private IEnumerable<NodeId> LastKnown(PartitionChangeRecord record)
     {
         var inSync = record.Isr is { } changed ? [.. changed.Select(id => new NodeId(id))] : old.InSyncReplicas;
-        if (inSync.Length >= cluster.MinInSyncReplicas(topic) && !inSync.All(cluster.Unheard.Contains))
+        if (inSync.Length >= cluster.MinInSyncReplicas(topic, old) && !inSync.All(cluster.Unheard.Contains))
             return [];
         IEnumerable<NodeId> known = old.LastKnownEligibleLeaderReplicas;
         // While there was a leader, it may have committed more with the replicas that left later.

@@ -15,6 +15,9 @@ internal sealed class PartitionIndex : IPartitionObserver
     private readonly HashSet<TopicIdPartition> _imbalanced = [];
     private readonly HashSet<TopicIdPartition> _moving = [];
 
+    /// <summary>The partitions that have fewer replicas than their target, by their replica count.</summary>
+    private readonly SortedDictionary<int, SortedSet<TopicIdPartition>> _belowTarget = [];
+
     /// <summary>Partitions without a leader.</summary>
     public IReadOnlyList<TopicIdPartition> Leaderless => Sorted(_leaderless);
 
@@ -23,6 +26,12 @@ internal sealed class PartitionIndex : IPartitionObserver
 
     /// <summary>Partitions with a reassignment in progress.</summary>
     public IReadOnlyList<TopicIdPartition> Moving => Sorted(_moving);
+
+    /// <summary>Lists the partitions below their target replication factor, those with the fewest replicas first.</summary>
+    public IEnumerable<TopicIdPartition> BelowTarget(int replicasMax) =>
+        _belowTarget.TakeWhile(group => group.Key <= replicasMax).SelectMany(group => group.Value);
+
+    public int InSyncCountOf(NodeId broker) => _brokers.TryGetValue(broker, out var partitions) ? partitions.InSync.Count : 0;
 
     public IReadOnlyList<TopicIdPartition> InSyncOf(NodeId broker) =>
         _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.InSync) : [];
@@ -45,6 +54,8 @@ internal sealed class PartitionIndex : IPartitionObserver
         SetMembership(_leaderless, key, now is not null && now.Leader == NodeId.None);
         SetMembership(_imbalanced, key, now is not null && now.Leader != now.PreferredLeader);
         SetMembership(_moving, key, now is { IsMoving: true });
+        BelowTargetOf(old)?.Remove(key);
+        BelowTargetOf(now)?.Add(key);
     }
 
     public void OnReset()
@@ -53,6 +64,16 @@ internal sealed class PartitionIndex : IPartitionObserver
         _leaderless.Clear();
         _imbalanced.Clear();
         _moving.Clear();
+        _belowTarget.Clear();
+    }
+
+    private SortedSet<TopicIdPartition>? BelowTargetOf(PartitionImage? partition)
+    {
+        if (partition is null || partition.Replicas.Length >= partition.TargetReplicationFactor)
+            return null;
+        if (!_belowTarget.TryGetValue(partition.Replicas.Length, out var group))
+            _belowTarget[partition.Replicas.Length] = group = [];
+        return group;
     }
 
     private void UpdateMembers(

@@ -18,12 +18,16 @@ internal sealed class ReplicaPlacer
     private int _firstRack;
     private int _round;
 
-    public ReplicaPlacer(ClusterView view, Random random)
+    /// <param name="defaultFactor">
+    /// A default replication factor. If it requires the brokers that are shutting down, they get replicas as fenced brokers do, so that a
+    /// rolling restart does not fail a topic creation.
+    /// </param>
+    public ReplicaPlacer(ClusterView view, Random random, int defaultFactor = 0)
     {
         _random = random;
-        var brokers = view
-            .Image.Brokers.Values.Where(broker => (broker.IsFenced || !broker.IsInControlledShutdown) && !IsCordoned(broker))
-            .ToList();
+        var brokers = view.Image.Brokers.Values.Where(broker => !IsCordoned(broker)).ToList();
+        if (brokers.FindAll(broker => broker.IsFenced || !broker.IsInControlledShutdown) is var staying && staying.Count >= defaultFactor)
+            brokers = staying;
         _racks =
         [
             .. brokers
@@ -35,6 +39,9 @@ internal sealed class ReplicaPlacer
         _unfencedCount = brokers.Count(broker => view.IsActive(broker.Id));
         _firstRack = _racks.Count > 0 ? random.Next(_racks.Count) : 0;
     }
+
+    /// <summary>The number of brokers that may get a replica.</summary>
+    public int BrokerCount => _brokerCount;
 
     /// <summary>Returns a Kafka-style error message if the brokers cannot satisfy a replication factor; otherwise null.</summary>
     public string? FaultOf(int factor)
@@ -76,7 +83,7 @@ internal sealed class ReplicaPlacer
         return replicas;
     }
 
-    private static bool IsCordoned(BrokerImage broker) =>
+    public static bool IsCordoned(BrokerImage broker) =>
         !broker.LogDirectories.IsEmpty && broker.LogDirectories.All(directory => broker.CordonedLogDirectories.Contains(directory));
 
     private void Shuffle()

@@ -102,6 +102,7 @@ public sealed partial class MetadataQuorum : IDisposable
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
+            Failpoints = runtime.Failpoints.Controller,
             InitialUsers = InitialUsers.Parse(config.InitialScramUsers, InitialUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0

@@ -119,7 +119,7 @@ public sealed class StopCheck(
 
     private IEnumerable<PartitionAtStop> PartitionsOf(TopicImage topic, MetadataImage image, Func<NodeId, bool> stays)
     {
-        var minInSync = new TopicConfigs(live.Current, image.ConfigsOf(ConfigResource.Topic(topic.Name))).MinInsyncReplicas;
+        var minInSync = new MinInSync(image, live.Current, topic.Name);
         return topic
             .Partitions.Where(partition => partition.Value.Replicas.Contains(self))
             .Select(partition => new PartitionAtStop(
@@ -128,7 +128,7 @@ public sealed class StopCheck(
                 partition.Value.InSyncReplicas.Count(replica =>
                     replica != self && stays(replica) && image.Brokers.GetValueOrDefault(replica) is { IsActive: true }
                 ),
-                minInSync
+                minInSync.Of(partition.Value)
             ));
     }
 }

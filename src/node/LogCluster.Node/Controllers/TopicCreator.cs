@@ -1,5 +1,7 @@
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 
 namespace LogCluster.Node.Controllers;
@@ -8,12 +10,28 @@ namespace LogCluster.Node.Controllers;
 /// Creates topics through the controller. It first fills in the defaults of internal topics from this broker's settings, which a dedicated
 /// controller may lack. Throws the exceptions of <see cref="ControllerClient"/>. Thread-safe.
 /// </summary>
-/// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
-public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
+public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, NodeSettings settings)
 {
+    private const int FormingBrokersMax = 3;
+
+    /// <summary>False on a controller listener, whose requests have already waited on a broker.</summary>
+    public bool WaitsForBrokers { get; init; } = true;
+
+    /// <summary>
+    /// The number of brokers that a new cluster probably gets. If controllers are also brokers, the quorum settings list them.
+    /// </summary>
+    private int ExpectedBrokerCount =>
+        settings.IsController
+            ? Math.Min(FormingBrokersMax, Math.Max(settings.Quorum.StaticVoters.Count, settings.Quorum.BootstrapServers.Count))
+            : FormingBrokersMax;
+
     /// <summary>Creates the topics that a client asks for.</summary>
-    internal Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
-        controller.CreateTopicsAsync(Completed(request), call);
+    internal async Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
+        await controller.CreateTopicsAsync(await CompleteAsync(request), call);
+
+    /// <summary>Creates topics with this broker's own identity.</summary>
+    internal async Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request) =>
+        await controller.CreateTopicsAsync(await CompleteAsync(request));
 
     /// <summary>Returns a topic specification with the default partition count and replication factor.</summary>
     public static CreateTopicsRequest.CreatableTopic WithDefaults(string name) =>
@@ -37,21 +55,30 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
         // A Kafka application must not wait for a broker that only a queue requires.
         var replicas = Math.Min(QueueResources.ReplicationFactorIn(image, config), image.Brokers.Values.Count(broker => !broker.IsFenced));
         topic.NumPartitions = 1;
-        topic.ReplicationFactor = (short)Math.Max(replicas, config.DefaultReplicationFactor);
+        topic.ReplicationFactor = (short)Math.Max(replicas, ReplicationDefaults.FactorOf(image, config));
+        topic.TargetReplicationFactor = QueueResources.TargetReplicationFactorIn(image, config);
         topic.IsPlaceholder = true;
         return topic;
     }
 
-    /// <summary>Creates an internal topic with this broker's own identity.</summary>
-    internal Task<CreateTopicsResponse> CreateAsync(SystemTopic kind) =>
-        controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));
-
-    private CreateTopicsRequest Completed(CreateTopicsRequest request)
+    private async Task<CreateTopicsRequest> CompleteAsync(CreateTopicsRequest request)
     {
+        if (WaitsForBrokers && !request.ValidateOnly && request.Topics.Exists(DependsOnBrokerCount))
+            await metadata.WaitUntilAsync(image => !IsForming(image));
+        var current = metadata.Current;
         foreach (var topic in request.Topics)
-            SystemTopic
-                .Find(topic.Name, metadata.Current)
-                ?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
+            SystemTopic.Find(topic.Name, current)?.Complete(topic, config, current, settings.MakesItsOwnCluster);
         return request;
     }
+
+    private bool DependsOnBrokerCount(CreateTopicsRequest.CreatableTopic topic) =>
+        topic is { ReplicationFactor: -1, Assignments: [] }
+        && !config.IsGiven(SystemTopic.Find(topic.Name, metadata.Current)?.ReplicationKey ?? ReplicationDefaults.Key);
+
+    /// <summary>
+    /// Returns whether a cluster without topics still expects brokers. Its first topic waits for them for a few seconds, so that the first
+    /// records are replicated. If they come later, the topic grows.
+    /// </summary>
+    private bool IsForming(MetadataImage image) =>
+        image.Topics.IsEmpty && image.Brokers.Values.Count(broker => broker.IsActive) < ExpectedBrokerCount;
 }

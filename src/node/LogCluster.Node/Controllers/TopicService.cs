@@ -96,7 +96,7 @@ public sealed class TopicService(
         try
         {
             var request = new CreateTopicsRequest { Topics = [topic] };
-            var result = (await (owner is null ? controller.CreateTopicsAsync(request) : CreateAsync(owner.Value, request))).Topics[0];
+            var result = (await (owner is null ? creator.CreateAsync(request) : CreateAsync(owner.Value, request))).Topics[0];
             if (result.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists))
                 return new(result.ErrorCode, result.ErrorMessage);
             await metadata.WaitUntilAsync(image => image.FindTopic(topic.Name) is not null);

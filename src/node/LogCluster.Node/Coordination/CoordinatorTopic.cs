@@ -28,7 +28,7 @@ public sealed class CoordinatorTopic(
             return found;
         try
         {
-            var response = await creator.CreateAsync(kind);
+            var response = await creator.CreateAsync(new() { Topics = [TopicCreator.WithDefaults(kind.Name)] });
             if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
                 await metadata.WaitUntilAsync(image => image.FindTopic(kind.Name) is not null);
             else if (response.Topics is [var refused])
@@ -45,7 +45,10 @@ public sealed class CoordinatorTopic(
 
     private void Report(CreateTopicsResponse.CreatableTopicResult refused)
     {
-        var (factor, registered) = (config.Int(kind.ReplicationKey), metadata.Current.Brokers.Count);
+        var (factor, registered) = (
+            ReplicationDefaults.FactorOf(metadata.Current, config, kind.ReplicationKey),
+            metadata.Current.Brokers.Count
+        );
         var reason =
             refused.ErrorCode == ErrorCode.InvalidReplicationFactor && registered < factor
                 ? $"{kind.ReplicationKey} is {factor}, but the number of registered brokers is {registered}"

@@ -47,7 +47,7 @@ public sealed class NodeServices
         Authorizer = authorizer;
         var timeout = config.ControllerSocketTimeout;
         Controller = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true);
-        _creator = new TopicCreator(Controller, metadata, config, settings.MakesItsOwnCluster);
+        _creator = new TopicCreator(Controller, metadata, config, settings);
         Topics = new(_creator, Controller, metadata, authorizer, config);
         OffsetsTopic = TopicOf(SystemTopic.Offsets, runtime.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
         TransactionTopic = TopicOf(SystemTopic.Transactions, runtime.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);

@@ -202,6 +202,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     {
         var before = (Durable.NeedsFilters, _image.HasSchemaRegistry);
         var hadDurableTopics = !Durable.IsEmpty;
+        if (!MinInSync.HasSameRule(_image, image))
+            touched = [.. touched.Union(image.TopicNamesById.Keys)];
         _image = image;
         foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
             _preferredDirectories.Remove(gone);
@@ -232,10 +234,12 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     private void ApplyTopic(TopicImage topic)
     {
         PartitionSettings? settings = null;
+        var minInSync = new MinInSync(_image, config.Current, topic.Name);
         foreach (var (index, placed) in topic.Partitions)
         {
             var (name, key) = (new TopicPartition(topic.Name, index), (topic.Id, index));
-            if (TryChange(name, () => ApplyPartition(name, topic.Id, settings ??= SettingsOf(topic), placed)))
+            PartitionSettings Settings() => TopicSettings.ForPartition(settings ??= SettingsOf(topic), minInSync, placed);
+            if (TryChange(name, () => ApplyPartition(name, topic.Id, Settings(), placed)))
             {
                 _missing.Remove(key);
                 continue;

@@ -98,6 +98,16 @@ public static class TopicSettings
         };
     }
 
+    /// <summary>Adapts a topic's settings to the current replicas of one partition.</summary>
+    public static PartitionSettings ForPartition(PartitionSettings topic, MinInSync minInSync, PartitionImage partition) =>
+        minInSync.Of(partition) is var minimum && (minimum != topic.MinInSyncReplicas || partition.IsGrowing)
+            ? topic with
+            {
+                MinInSyncReplicas = minimum,
+                IsGrowing = partition.IsGrowing,
+            }
+            : topic;
+
     private static StandbyMode ModeOfCopy(string topic, MetadataImage image) =>
         image.Standby.IsFollowing() && TopicCopy.CurrentOf(topic, image) is { Phase: CopyPhase.Following }
             ? StandbyMode.Copying

@@ -121,12 +121,14 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             LacksSpace: target.Wanted.BytesMax == 0,
             options.SentAfterMs
         );
-        var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
-        if (isThrottled && replicas.Throttles.Leader.IsExceeded && !partition.Reading.IsInSync(options.Replica))
+        var throttle =
+            partition.Settings.IsGrowing ? replicas.Throttles.Growth
+            : partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition) ? replicas.Throttles.Leader
+            : null;
+        if (throttle is { IsExceeded: true } && !partition.Reading.IsInSync(options.Replica))
             (limitBytes, minOneBatch) = (0, false);
         var read = partition.Reading.ReadAsReplica(fetch, limitBytes, minOneBatch, noteProgress: isFirst);
-        if (isThrottled)
-            replicas.Throttles.Leader.Record(read.LengthBytes);
+        throttle?.Record(read.LengthBytes);
         return read;
     }
 

@@ -18,6 +18,7 @@ public sealed class ReplicationQuotas
     {
         var (samples, length) = (config.ReplicationQuotaWindowNum, TimeSpan.FromSeconds(config.ReplicationQuotaWindowSizeSeconds));
         (Leader, Follower) = (new ReplicationQuota(time, samples, length), new ReplicationQuota(time, samples, length));
+        Growth = new ReplicationQuota(time, samples, length) { Limit = config.ReplicationGrowthBytesPerSecond };
         Moves = new ReplicationQuota(
             time,
             config.AlterLogDirsReplicationQuotaWindowNum,
@@ -31,8 +32,12 @@ public sealed class ReplicationQuotas
 
     public ReplicationQuota Moves { get; }
 
+    /// <summary>Limits what this leader sends to the replicas that the controller adds when brokers join.</summary>
+    public ReplicationQuota Growth { get; }
+
     public void Apply(NodeConfig current) =>
-        (Leader.Limit, Follower.Limit, Moves.Limit) = (
+        (Growth.Limit, Leader.Limit, Follower.Limit, Moves.Limit) = (
+            current.ReplicationGrowthBytesPerSecond,
             RateOf(current, LeaderRate),
             RateOf(current, FollowerRate),
             RateOf(current, MoveRate)

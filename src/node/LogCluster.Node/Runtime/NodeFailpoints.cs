@@ -1,3 +1,5 @@
+using LogCluster.Metadata.Controllers;
+
 namespace LogCluster.Node.Runtime;
 
 /// <summary>Switches that inject bugs and delays into a node. Only tests change them, to prove that their checks detect each bug.</summary>
@@ -19,6 +21,8 @@ public sealed record NodeFailpoints
 
     /// <summary>Checks a consumer's last fetched epoch. Otherwise it skips the records that replaced a truncated tail.</summary>
     public bool ReportsDivergence { get; init; } = true;
+
+    public ControllerFailpoints Controller { get; init; } = ControllerFailpoints.None;
 
     /// <summary>Runs just before a woken replica fetcher reads its signal, where another thread may complete the fetch.</summary>
     public Action? InterleaveFetcher { get; init; }

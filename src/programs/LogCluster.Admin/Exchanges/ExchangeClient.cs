@@ -173,7 +173,7 @@ public sealed class ExchangeClient(AdminClient admin)
     )
     {
         var widest = (await RequireTargetsAsync(bindings)).MaxBy(topic => topic.Partitions.Min(partition => partition.Replicas.Count));
-        short? replicas = widest is null ? null : await admin.Reassignments.ReplicationFactorOfAsync(widest);
+        var replicas = widest is null ? null : await admin.Reassignments.ReplicationFactorLikeAsync(widest);
         var settings = new Dictionary<string, string>(StringComparer.Ordinal)
         {
             [TypeKey] = type,

@@ -27,6 +27,8 @@ public abstract record Finding
                 or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
+                or FileSettingOverridden
+                or TopicDefaultDiffers
                 or LogsTruncated
                 or RightLost
                 or Ownerless
@@ -79,7 +81,20 @@ public abstract record Finding
 
     public sealed record AllInSync : Finding;
 
-    public sealed record SingleReplicas(IReadOnlyList<string> Topics) : Finding;
+    /// <summary>Topics with a single copy in a cluster of several brokers.</summary>
+    /// <param name="Factor">The replication factor that the brokers in service allow, up to 3.</param>
+    public sealed record SingleReplicas(IReadOnlyList<string> Topics, int Factor) : Finding;
+
+    public sealed record SettingsCompared : Finding;
+
+    /// <summary>A setting in the configuration files of brokers has no effect, because the metadata stores another value.</summary>
+    /// <param name="Setting">The file's setting, as NAME=VALUE.</param>
+    /// <param name="Resource">The resource that has the stored value: one broker, or all.</param>
+    public sealed record FileSettingOverridden(IReadOnlyList<int> Brokers, string Setting, ResourceName Resource, string Key, string Value)
+        : Finding;
+
+    /// <summary>Brokers have different defaults for a topic setting, so a partition behaves differently after a failover.</summary>
+    public sealed record TopicDefaultDiffers(string Key, IReadOnlyList<(string? Value, IReadOnlyList<int> Brokers)> Values) : Finding;
 
     public sealed record Moving(IReadOnlyList<TopicPartition> Partitions) : Finding;
 

@@ -65,6 +65,7 @@ public static class HealthReport
             .. new[]
             {
                 await CheckVisibleAsync("clocks", () => NodeChecks.ClocksAsync(admin.Cluster)),
+                await CheckVisibleAsync("settings", () => SettingChecks.RunAsync(admin)),
                 await CheckVisibleAsync("moves", () => PartitionChecks.MovesAsync(admin)),
                 await CheckVisibleAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
                 await CheckVisibleAsync("routing", async () =>

@@ -84,20 +84,18 @@ internal static class PartitionChecks
         var (places, silent) = await PlacesAsync(admin);
         var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
         var tooFew = await BelowMinimumAsync(admin, lagging, silent);
-        // The new replicas of a move are expected to lag.
-        var adding = (lagging.Count == 0 ? [] : await FindMovesAsync(admin)).ToDictionary(move => move.Partition, move => move.Adding);
-        lagging.RemoveAll(place =>
-            adding.TryGetValue(place.Id, out var added)
-            && place.Info.Replicas.Except(added).All(id => place.Info.InSync.Contains(id) && !silent.Contains(id))
-        );
-        var isAlone = (await admin.Cluster.DescribeAsync([])).Brokers.Count == 1;
-        var single = places.FindAll(place => place.Info.Replicas.Count == 1 && !isAlone);
+        RemoveCopying(lagging, lagging.Count == 0 ? [] : await FindMovesAsync(admin), silent);
+        var factor = Math.Min(ProductionChecklist.CopiesMin, (await admin.Cluster.DescribeAsync([])).Brokers.Count);
+        var single = places.FindAll(place => place.Info.Replicas.Count == 1 && factor > 1);
         return (
             new Finding.AllInSync(),
             [
                 .. Problem(tooFew, ids => new Finding.BelowMinInSync(ids)),
                 .. Problem(lagging, ids => new Finding.UnderReplicated(ids)),
-                .. Problem(single, ids => new Finding.SingleReplicas([.. ids.Select(id => id.Topic).Distinct(StringComparer.Ordinal)])),
+                .. Problem(single, ids => new Finding.SingleReplicas(
+                    [.. ids.Select(id => id.Topic).Distinct(StringComparer.Ordinal)],
+                    factor
+                )),
             ]
         );
     }
@@ -131,7 +129,26 @@ internal static class PartitionChecks
     {
         var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
         var minima = await admin.Configs.MinInSyncAsync([.. lagging.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal)]);
-        return [.. lagging.Where(place => place.Info.InSyncWithout(silent) < minima.GetValueOrDefault(place.Id.Topic, 1))];
+        var below = lagging.FindAll(place => place.Info.InSyncWithout(silent) < minima.GetValueOrDefault(place.Id.Topic, 1));
+        if (below.Count > 0 && await IgnoresNewReplicasAsync(admin))
+            RemoveCopying(below, await FindMovesAsync(admin).IfAllowedAsync() ?? [], silent);
+        return below;
+    }
+
+    /// <summary>Returns whether the replicas that a reassignment adds leave the minimum unchanged. In Kafka they raise it.</summary>
+    private static async Task<bool> IgnoresNewReplicasAsync(AdminClient admin) =>
+        (await (await admin.Cluster.AnyAsync()).DescribeFeaturesAsync()).FinalizedFeatures.Exists(level =>
+            level.Name == SupportedFeatures.Own.Name && level.MaxVersionLevel >= (short)ReleaseLevel.V013
+        );
+
+    /// <summary>Removes the partitions in which only the new replicas of a reassignment lag, as they are expected to.</summary>
+    private static void RemoveCopying(List<PartitionPlace> places, IReadOnlyList<MoveUnderWay> moves, IReadOnlySet<int> silent)
+    {
+        var adding = moves.ToDictionary(move => move.Partition, move => move.Adding);
+        places.RemoveAll(place =>
+            adding.TryGetValue(place.Id, out var added)
+            && place.Info.Replicas.Except(added).All(id => place.Info.InSync.Contains(id) && !silent.Contains(id))
+        );
     }
 
     private static async Task<(List<PartitionPlace> Places, IReadOnlySet<int> Silent)> PlacesAsync(AdminClient admin)

@@ -11,7 +11,7 @@ public static class ProductionChecklist
     public const double DiskPercentMax = 80;
 
     /// <summary>The minimum number of replicas or nodes. With three copies, a majority is left while one node is down.</summary>
-    private const int CopiesMin = 3;
+    internal const int CopiesMin = 3;
 
     private const int InSyncMin = 2;
 

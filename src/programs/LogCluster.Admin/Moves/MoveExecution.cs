@@ -103,7 +103,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
         await throttle.LimitAsync(next, underWay);
         var failed = await admin.Reassignments.ReassignAsync(
             next.Select(move => (move.Partition.Id, (IReadOnlyList<int>?)move.Target)),
-            keepsFactor: true
+            keepsFactor: next.TrueForAll(move => move.Target.Count == move.Partition.Replicas.Count)
         );
         foreach (var (partition, (error, reason)) in failed)
         {

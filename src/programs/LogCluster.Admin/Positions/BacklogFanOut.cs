@@ -90,9 +90,12 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     public async Task<ExchangeInfo> BeginAsync(int partitionCount)
     {
         var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
-        var replicas = await admin.Reassignments.ReplicationFactorOfAsync(metadata.Require(topic));
-        var durability = (await admin.Configs.ReadTopicsAsync([topic], "min.insync.replicas", "flush.policy"))
-            .Select(setting => KeyValuePair.Create(setting.Key, setting.Value))
+        var replicas = await admin.Reassignments.ReplicationFactorLikeAsync(metadata.Require(topic));
+        // Inherited values stay inherited, so that they follow the replication factor and the cluster's settings.
+        const sbyte TopicSource = 1;
+        var durability = (await admin.Configs.DescribeAsync(ResourceName.Topic(topic), false, "min.insync.replicas", "flush.policy"))
+            .Where(setting => setting.ConfigSource == TopicSource)
+            .Select(setting => KeyValuePair.Create(setting.Name, setting.Value!))
             .ToList();
         // The records keep their timestamps, which must neither be refused nor expire.
         KeyValuePair<string, string>[] keeping =

@@ -1,3 +1,5 @@
+using System.Globalization;
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
 
@@ -84,6 +86,23 @@ public sealed class ReassignmentClient(Cluster cluster)
             .Where(move => move.Partition.Topic == topic.Name)
             .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
         return (short)topic.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
+    }
+
+    /// <summary>
+    /// Returns the replication factor for a new topic that must be as durable as another. Null selects the cluster default, which is then
+    /// at least as high, and grows when brokers join.
+    /// </summary>
+    public async Task<short?> ReplicationFactorLikeAsync(TopicInfo topic)
+    {
+        const sbyte DefaultSource = 5;
+        var factor = await ReplicationFactorOfAsync(topic);
+        var broker = (await cluster.DescribeAsync([])).Brokers.Values.First().Id;
+        var settings = await new ConfigClient(cluster)
+            .DescribeAsync(ResourceName.Broker(broker), withDocumentation: false, "default.replication.factor")
+            .IfAllowedAsync();
+        return settings is [{ ConfigSource: DefaultSource, Value: { } usual }] && short.Parse(usual, CultureInfo.InvariantCulture) > factor
+            ? null
+            : factor;
     }
 
     /// <summary>

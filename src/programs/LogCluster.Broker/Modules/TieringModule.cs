@@ -129,14 +129,17 @@ internal sealed class TieringPart : INodePart, IDisposable
     private CreateTopicsRequest.CreatableTopic PlanTopic(bool isOnlyNode)
     {
         var settings = _bucket.Settings;
-        var replicas = settings.MetadataReplicationFactor ?? _node.Config.OffsetsTopicReplicationFactor;
+        var (image, key) = (_node.Replication.Image, SystemTopic.RemoteLogMetadata.ReplicationKey);
+        var replicas = settings.MetadataReplicationFactor ?? ReplicationDefaults.FactorOf(image, _node.Config, key);
         if (isOnlyNode)
-            replicas = Math.Min(replicas, _node.Replication.Image.Brokers.Count);
+            replicas = ReplicationDefaults.LimitToBrokers(replicas, image);
+        var target = settings.MetadataReplicationFactor ?? _node.Config.Int(key);
         var inSync = Math.Min(settings.MetadataMinInSync, Math.Max(1, replicas - 1));
         (string Key, string Value)[] configs =
         [
             .. SystemTopic.RemoteLogMetadata.RequiredSettings,
-            ("min.insync.replicas", $"{inSync}"),
+            // A topic that will grow inherits its minimum, which then rises with the replica count.
+            .. replicas < Math.Min(target, 3) ? [] : new[] { (MinInSync.Key, $"{inSync}") },
             ("unclean.leader.election.enable", "false"),
         ];
         return new()
@@ -144,6 +147,7 @@ internal sealed class TieringPart : INodePart, IDisposable
             Name = SystemTopic.RemoteLogMetadata.Name,
             NumPartitions = settings.MetadataPartitionCount,
             ReplicationFactor = (short)replicas,
+            TargetReplicationFactor = (short)target,
             Configs =
             [
                 .. configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Key, Value = config.Value }),

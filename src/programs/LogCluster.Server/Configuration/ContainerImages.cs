@@ -40,16 +40,6 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
 
     private static readonly (string Mount, string Directory)[] BitnamiVolumes = [("/bitnami", "/bitnami/kafka/data")];
 
-    /// <summary>
-    /// The replication settings that Bitnami's image sets to 1, so that groups and transactions work with any number of brokers.
-    /// </summary>
-    private static readonly string[] BitnamiSingleCopies =
-    [
-        "offsets.topic.replication.factor",
-        "transaction.state.log.replication.factor",
-        "transaction.state.log.min.isr",
-    ];
-
     private static readonly string[] Logins =
     [
         "KAFKA_CLIENT_USERS",
@@ -98,7 +88,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         if (JaasFile.PathIn(Text(JaasFile.Variable)) is { } jaasFile)
             added.Add(new ConfigValue(JaasFile.Key, jaasFile, ConfigSource.StaticBroker, JaasFile.Variable));
         if (IsBitnami)
-            added.AddRange([.. BitnamiSingleCopies.Select(key => Default(key, "1")), Default(ClientAuthKey, "required")]);
+            added.Add(Default(ClientAuthKey, "required"));
         var variables = environment.Keys.OfType<string>().Where(name => Text(name) is not null).Order(StringComparer.Ordinal).ToList();
         foreach (var name in variables)
         {

@@ -69,7 +69,6 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
     {
         if (NodeCount == 1)
             return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. ListenersOf(id)];
-        var replicas = Math.Min(NodeCount, 3);
         return
         [
             $"node.id={id}",
@@ -80,9 +79,6 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
             "controller.quorum.auto.join.enable=true",
-            $"default.replication.factor={replicas}",
-            $"offsets.topic.replication.factor={replicas}",
-            $"transaction.state.log.replication.factor={replicas}",
         ];
     }
 

@@ -336,7 +336,7 @@ internal sealed class ClusterHistory
                 now,
                 _forced || configs["unclean.leader.election.enable"] == "true",
                 _asked,
-                _tracksEligible ? Math.Min(int.Parse(configs["min.insync.replicas"]), topic.Partitions[0].Replicas.Length) : null,
+                _tracksEligible ? Math.Min(int.Parse(configs["min.insync.replicas"]), now.Replicas.Length) : null,
                 hasNewEpoch: old.Leader == _registering
             );
     }

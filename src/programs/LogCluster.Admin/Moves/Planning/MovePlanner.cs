@@ -43,23 +43,9 @@ public static class MovePlanner
         var moved = new List<int>();
         for (var partition = 0; partition < placement.PartitionCount; partition++)
         {
-            var topic = placement.Partition(partition).Id.Topic;
             foreach (var from in layout.Partitions[partition].Replicas.Where(leaving.Contains))
             {
-                placement.Replace(
-                    partition,
-                    from,
-                    placement
-                        .Takers.Where(taker => !taker.Partitions.Contains(partition))
-                        .MinBy(taker =>
-                            (
-                                placement.CountInRack(partition, taker.Broker.Rack, from),
-                                taker.Partitions.Count,
-                                taker.CountOf(topic),
-                                taker.Broker.Id
-                            )
-                        )!
-                );
+                placement.Replace(partition, from, placement.BestTakerOf(partition, from));
                 moved.Add(partition);
             }
         }

@@ -39,6 +39,33 @@ internal sealed class Placement
     public int CountInRack(int partition, string rack, int without) =>
         _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);
 
+    /// <summary>Chooses the broker for a new replica: the least loaded one in the least used rack.</summary>
+    /// <param name="leaving">A broker whose replica does not count.</param>
+    public BrokerLoad BestTakerOf(int partition, int leaving) =>
+        Takers
+            .Where(taker => !taker.Partitions.Contains(partition))
+            .MinBy(taker =>
+                (
+                    CountInRack(partition, taker.Broker.Rack, leaving),
+                    taker.Partitions.Count,
+                    taker.CountOf(Partition(partition).Id.Topic),
+                    taker.Broker.Id
+                )
+            )!;
+
+    public void Add(int partition, BrokerLoad to)
+    {
+        _replicas[partition] = [.. _replicas[partition], to.Broker.Id];
+        to.Add(partition, _layout.Partitions[partition]);
+    }
+
+    public void Remove(int partition, int from)
+    {
+        _replicas[partition] = Array.FindAll(_replicas[partition], id => id != from);
+        if (_loads.TryGetValue(from, out var load))
+            load.Remove(partition, _layout.Partitions[partition]);
+    }
+
     /// <summary>Moves a replica to another broker, which also inherits any preferred leadership.</summary>
     public void Replace(int partition, int from, BrokerLoad to)
     {

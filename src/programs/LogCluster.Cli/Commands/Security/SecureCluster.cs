@@ -75,11 +75,6 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             log.dirs={(isForDebian ? DebianData : PathOf($"node-{id}/data"))}
             controller.quorum.bootstrap.servers={Addresses(hosts, port + 1)}
             controller.quorum.auto.join.enable=true
-            default.replication.factor={Math.Min(hosts.Count, 3)}
-            offsets.topic.replication.factor={Math.Min(hosts.Count, 3)}
-            transaction.state.log.replication.factor={Math.Min(hosts.Count, 3)}
-            min.insync.replicas={(hosts.Count < 3 ? 1 : 2)}
-            transaction.state.log.min.isr={(hosts.Count < 3 ? 1 : 2)}
 
             # Clients authenticate with SCRAM, and nodes with mTLS.
             listeners=CLIENT://{Addresses([host], port)},CONTROLLER://{Addresses([host], port + 1)},BROKER://{Addresses([host], port + 2)}

@@ -88,7 +88,7 @@ internal static class TopicsApplyCommand
         if (topic.Replicas is { } factor && factor != replicas)
             throw new LogctlException(
                 $"Topic {topic.Name} has {Plural.Of(replicas, "replica")} of each partition, but the file specifies replication "
-                    + $"factor {factor}. See: logctl partitions move --help"
+                    + $"factor {factor}. Run: logctl topics alter {topic.Name} --replication-factor {factor}"
             );
         var changes = new List<string>();
 

@@ -3,6 +3,7 @@ using System.Globalization;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Moves;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Topics;
@@ -56,7 +57,7 @@ internal static class TopicsCreateCommand
     }
 }
 
-/// <summary><c>logctl topics alter</c>: adds partitions or changes the configuration.</summary>
+/// <summary><c>logctl topics alter</c>: adds partitions, or changes the replication factor or the configuration.</summary>
 internal static class TopicsAlterCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -65,30 +66,45 @@ internal static class TopicsAlterCommand
         var partitions = Parameter.WithValue<int?>("--partitions", "N", "The new number of partitions.");
         var assignment = AssignmentOption.Option();
         var changes = new ConfigChangeOptions();
-
+        var replicas = Parameter.WithValue<short?>(
+            "--replicas",
+            "N",
+            "The new replication factor. The command copies the records, and balances the leaders. Lowering it requires --execute.",
+            "-r"
+        );
+        var moves = new MoveOptions();
         var ifExists = IfExistsOption.Create();
         var command = new LogctlCommand(
             "alter",
-            "Change a topic's settings, or add partitions.",
+            "Change a topic's settings or replication factor, or add partitions.",
             "logctl topics alter orders --partitions 24",
+            "logctl topics alter orders --replication-factor 3 --throttle 50MB",
             "logctl topics alter orders --set retention.ms=1d --unset segment.ms --append cleanup.policy=compact"
         )
         {
             typed,
             partitions,
             assignment,
+            replicas,
+            moves.Throttle,
+            moves.Wait,
+            moves.Execute,
             changes.Set,
             changes.Unset,
             changes.Append,
             changes.Subtract,
             ifExists,
         };
-        command.Hint = "To change the replication factor: logctl partitions move --help";
         return command.WithChange(common, async context =>
         {
             var configs = changes.Read(context);
-            if (context.Get(partitions) is null && configs.Count == 0)
-                throw new WrongCommandLineException("Specify a change: --partitions, --set, --unset, --append or --subtract.");
+            if (context.Get(partitions) is null && context.Get(replicas) is null && configs.Count == 0)
+                throw new WrongCommandLineException("Specify a change: --partitions, --replicas, --set, --unset, --append or --subtract.");
+            if (context.Get(replicas) < 1)
+                throw new WrongCommandLineException("The replication factor must be at least 1.");
+            if (context.Get(replicas) is null && moves.Read(context) is { BytesPerSecond: not null } or { WaitTimeout: not null })
+                throw new WrongCommandLineException("--throttle and --wait apply only with --replicas.");
+            var found = new SortedSet<string>(StringComparer.Ordinal);
             foreach (
                 var name in (
                     await TypedPattern.FindTopicsAsync(context.Admin, [context.Get(typed)], context.Get(ifExists))
@@ -110,7 +126,11 @@ internal static class TopicsAlterCommand
 
                 if (configs.Count > 0)
                     await ConfigChangeOptions.ApplyAsync(context, ResourceName.Topic(name), configs);
+                found.Add(name);
             }
+
+            if (context.Get(replicas) is { } factor)
+                await ReplicationFactorChange.RunAsync(context, moves, found, factor);
         });
     }
 }
