@@ -93,6 +93,42 @@ internal sealed class Trial : IDisposable
         Assert.Null((await CallAsync(request, version: 1)).Responses[0].ErrorMessage);
     }
 
+    /// <summary>Assigns these replicas, and waits until the first one leads and every node knows it.</summary>
+    public async Task LeadAsync(params int[] replicas)
+    {
+        var request = new AlterPartitionReassignmentsRequest
+        {
+            TimeoutMs = 5_000,
+            Topics = [new() { Name = Topic, Partitions = [new() { PartitionIndex = 0, Replicas = [.. replicas] }] }],
+        };
+        Assert.Equal(ErrorCode.None, (await CallAsync(request, version: 0)).Responses[0].Partitions[0].ErrorCode);
+        for (var id = 1; id <= _nodeCount; id++)
+        {
+            while ((await Cluster.DescribeAsync(id, Topic)).LeaderId != replicas[0])
+            {
+                await CallAsync(new ElectLeadersRequest { TopicPartitions = null, TimeoutMs = 5_000 }, version: 2);
+                await Cluster.Delay(TimeSpan.FromMilliseconds(50));
+            }
+        }
+    }
+
+    /// <summary>Returns the values of all committed records, which a node leads.</summary>
+    public async Task<List<string>> ReadAsync(int leader)
+    {
+        var values = new List<string>();
+        using var connection = await Cluster.ConnectAsync(leader);
+        while (true)
+        {
+            var fetched = (
+                await connection.CallAsync(Fetch(LastFetchVersionByName, Topic, Uuid.Zero, values.Count), LastFetchVersionByName)
+            ).Only();
+            Assert.Equal(ErrorCode.None, fetched.ErrorCode);
+            if (fetched.Records.Length == 0)
+                return values;
+            values.AddRange(Batches.ValuesOf(fetched.Records));
+        }
+    }
+
     public async Task<TResult> UseAsync<TResult>(Func<TestConnection, Task<TResult>> use, int node = 1)
     {
         using var connection = await Cluster.ConnectAsync(node);

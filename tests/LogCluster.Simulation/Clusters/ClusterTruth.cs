@@ -114,7 +114,9 @@ internal sealed class ClusterTruth(SimulatedWorld world)
             { EligibleLeaderReplicas.IsEmpty: false } => partition.EligibleLeaderReplicas,
             _ => partition.LastKnownEligibleLeaderReplicas,
         };
+        // After a crash, the controller first compares the logs of the replicas, for which their brokers must be unfenced.
         return partition.Leader == NodeId.None
+            && (partition.CrashedReplicas.IsEmpty || partition.Replicas.Length == 1)
             && candidates.Contains(broker.Id)
             && DirectoryIds.IsOnline(partition.DirectoryOf(broker.Id), broker.LogDirectories);
     }
@@ -133,6 +135,7 @@ internal sealed class ClusterTruth(SimulatedWorld world)
                     ElectedUnclean?.Invoke(topic.Id, index);
                 else if (
                     partition.Leader == NodeId.None
+                    && !partition.IsInDoubt
                     && partition.LastKnownEligibleLeaderReplicas.IsEmpty
                     && Find(topic.Id, index) is { LastKnownEligibleLeaderReplicas.IsEmpty: false }
                 )

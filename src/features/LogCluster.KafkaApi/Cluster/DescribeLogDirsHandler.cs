@@ -79,15 +79,16 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
     private IEnumerable<DescribedLog> LogsOf(Partition partition, IEnumerable<LogMove> moves)
     {
         var directory = partitionTable.Directories.Of(partition.Log);
-        yield return new DescribedLog(directory, partition.TopicPartition.Topic, Describe(partition));
+        yield return new DescribedLog(directory, partition.TopicPartition.Topic, Describe(partition, directory));
         // A move may have ended at this moment.
         foreach (var move in moves.Where(move => move.Target != directory))
             yield return new DescribedLog(move.Target, partition.TopicPartition.Topic, Describe(partition, move));
     }
 
-    private DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition)
+    private DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogDirectory directory)
     {
         var tier = partition.Log.RemoteStatus;
+        var isLeaderless = partition.Leadership.Leader == NodeId.None;
         return new()
         {
             PartitionIndex = partition.TopicPartition.Partition,
@@ -97,8 +98,9 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             DamagedFile = partition.Faults.Damage?.File ?? "",
             IsRefetching = partition.Faults.RequiresRefetch,
             WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
-            EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
-            LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
+            EndOffset = isLeaderless ? partition.Log.LogEndOffset : -1,
+            LatestEpoch = isLeaderless ? partition.Log.LeaderEpochs.Latest.Value : -1,
+            IsIntact = isLeaderless && ReplicaIntegrity.IsIntact(partition, directory),
             RemoteBytes = tier?.RemoteBytes ?? -1,
             UncopiedBytes = tier?.UncopiedBytes ?? 0,
             UncopiedBytesPerSecond = tier?.UncopiedBytesPerSecond ?? 0,
@@ -109,8 +111,6 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             SkipsCopied = tier is not null && skipsCopied,
         };
     }
-
-    private static bool IsInDoubt(Partition partition) => partition.Leadership is { IsRecovering: true, InSyncReplicas.IsEmpty: true };
 
     private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogMove move) =>
         new()

@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -11,7 +12,8 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides BrokerRegistration 0-4 (KIP-631, KIP-858, KIP-966). A new incarnation registers fenced, with its record's offset as its epoch.
 /// It leaves every ISR that has other members, because it may have missed records. After an unclean shutdown or the loss of a replica's
 /// disk, it also leaves the eligible leader replicas. A shutdown counts as unclean if the request lacks the previous epoch. A sole ISR
-/// member then leads in a new epoch, so that readers detect a lost log tail (KIP-101). All changes form one batch.
+/// member then waits for <see cref="ElectionByLogs"/>. Without other logs to compare, it leads in a new epoch, so that readers detect a
+/// lost log tail (KIP-101). All changes form one batch.
 /// </summary>
 internal sealed class BrokerRegistrar(ControllerState state)
 {
@@ -29,7 +31,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
         return Accept(
             Record(request, recordOffset, null),
             [
-                .. RecordsAfterStop(broker, isClean, [.. request.LogDirs]),
+                .. RecordsAfterStop(broker, isClean, [.. request.LogDirs], ReportsLogs(request)),
                 .. MigrationLevel.RecordsToRepeat(_image, existing?.Features, request.Features),
             ]
         );
@@ -99,22 +101,28 @@ internal sealed class BrokerRegistrar(ControllerState state)
             CordonedLogDirs = amended is { CordonedLogDirectories.IsEmpty: false } ? [.. amended.CordonedLogDirectories] : null,
         };
 
-    private List<IMetadataRecord> RecordsAfterStop(NodeId broker, bool isClean, ImmutableArray<Uuid> directories)
+    /// <summary>Checks the new registration, which is not in the image yet, as <see cref="ClusterView.ComparesLogs"/> does.</summary>
+    private static bool ReportsLogs(BrokerRegistrationRequest request) =>
+        request.Features.Exists(feature =>
+            feature.Name == SupportedFeatures.Own.Name && feature.MaxSupportedVersion >= (short)ReleaseLevel.V013
+        );
+
+    private List<IMetadataRecord> RecordsAfterStop(NodeId broker, bool isClean, ImmutableArray<Uuid> directories, bool reportsLogs)
     {
-        var records = new List<IMetadataRecord>();
+        var (view, records) = (state.View, new List<IMetadataRecord>());
         var (complete, incomplete) = (new List<TopicIdPartition>(), new List<TopicIdPartition>());
         foreach (var key in state.Index.InSyncOf(broker))
         {
-            var partition = PartitionOf(key);
+            var (topic, partition) = (_image.FindTopic(key.TopicId)!, PartitionOf(key));
+            var awaitsLogs = !isClean && reportsLogs && view.ComparesLogs(topic, partition.Replicas);
             // The broker cannot lead from a lost directory, however many replicas are in sync.
             if (!DirectoryIds.IsOnline(partition.DirectoryOf(broker), directories))
                 incomplete.Add(key);
-            else if (!IsAlone(broker, partition))
+            else if (!IsAlone(broker, partition) || (awaitsLogs && view.TracksEligibleLeaders))
                 (isClean ? complete : incomplete).Add(key);
-            else if (
-                partition.Leader == broker
-                && PartitionChangeBuilder.Restart(state.View, _image.FindTopic(key.TopicId)!, key.Partition, isClean) is { } change
-            )
+            else if (awaitsLogs)
+                records.Add(PartitionChangeBuilder.AwaitLogs(topic, key.Partition));
+            else if (partition.Leader == broker && PartitionChangeBuilder.Restart(view, topic, key.Partition, isClean) is { } change)
                 records.Add(change);
         }
 
@@ -123,7 +131,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
                 .Index.EligibleOf(broker)
                 .Where(key => !isClean || !DirectoryIds.IsOnline(PartitionOf(key).DirectoryOf(broker), directories))
         );
-        var sweep = new PartitionSweep(state.View, records, recordsMax: int.MaxValue);
+        var sweep = new PartitionSweep(view, records, recordsMax: int.MaxValue);
         sweep.RemoveFromIsrAndElect(broker, complete);
         sweep.RemoveUncleanReplica(broker, incomplete);
         return records;

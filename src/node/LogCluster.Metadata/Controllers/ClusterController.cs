@@ -201,9 +201,16 @@ public sealed class ClusterController : IStateMachine
 
     public Decision<ElectLeadersResponse> ElectLeaders(ElectLeadersRequest request) => new RequestedElections(_state).Decide(request);
 
-    /// <summary>Elects leaders after metadata was lost; see <see cref="ElectionByLogs"/>.</summary>
-    public Decision<NoReply> ElectByLogs(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends) =>
-        ElectionByLogs.Decide(_state, surveyed, ends);
+    /// <inheritdoc cref="ElectionByLogs.BrokersToSurvey"/>
+    public IReadOnlyList<BrokerImage> BrokersToSurvey() => ElectionByLogs.BrokersToSurvey(_state);
+
+    /// <summary>Elects leaders where no replica is known to be complete; see <see cref="ElectionByLogs"/>.</summary>
+    /// <param name="unreachable">The brokers that send heartbeats, but have not responded to any recent survey.</param>
+    public Decision<NoReply> ElectByLogs(
+        MetadataImage surveyed,
+        IEnumerable<ReplicaLogEnd> ends,
+        IReadOnlyList<NodeId>? unreachable = null
+    ) => ElectionByLogs.Decide(_state, new(surveyed, ends, unreachable ?? []));
 
     public Decision<AlterPartitionReassignmentsResponse> AlterPartitionReassignments(AlterPartitionReassignmentsRequest request) =>
         new Reassignment(_state).Decide(request);

@@ -39,7 +39,7 @@ internal sealed class ControllerState
     /// <summary>Called whenever a tenant limit rejects a request.</summary>
     public Action<TenantLimit>? LimitReport { get; init; }
 
-    /// <summary>The log end offsets that brokers last reported, for elections after metadata loss. They are not persisted.</summary>
+    /// <summary>The log end offsets that brokers last reported, for <see cref="ElectionByLogs"/>. They are not persisted.</summary>
     public SurveyedLogEnds? LogEnds { get; set; }
 
     /// <summary>The offset of the next record.</summary>
@@ -75,7 +75,7 @@ internal sealed class ControllerState
         _builder.Apply(record);
         NextOffset = offset + 1;
         _isStale = true;
-        if (record is not PartitionChangeRecord { LeaderRecoveryState: LeaderRecovery.Recovering } change)
+        if (record is not PartitionChangeRecord { LeaderRecoveryState: LeaderRecovery.Recovering, Leader: >= 0 } change)
             return;
         _uncleanElections.Enqueue((offset, change.TopicId, change.PartitionId));
         if (_uncleanElections.Count > UncleanElectionsMax)

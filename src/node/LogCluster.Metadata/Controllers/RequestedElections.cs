@@ -69,14 +69,14 @@ internal sealed class RequestedElections(ControllerState state)
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        if (type != Preferred && partition.IsInDoubt && state.LogEnds?.Covers(partition, _view) != true)
+        if (type != Preferred && _view.AwaitsLogs(topic, partition) && state.LogEnds?.Covers(new(topic.Id, index), _view) != true)
             return new Fault(
                 ErrorCode.EligibleLeadersNotAvailable,
                 "The replicas have not reported their log end offsets yet. Retry in a few seconds."
             );
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
         var reported = type == Preferred ? null : state.LogEnds?.Of(new TopicIdPartition(topic.Id, index), _view);
-        var change = ElectionByLogs.Elect(_view, topic, index, reported ?? [], waitsForAll: false)
+        var change = ElectionByLogs.ElectWithoutWaiting(_view, topic, index, reported ?? [])
             ?? new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
         if (change is null)
         {

@@ -55,7 +55,8 @@ public sealed record PartitionImage
     public bool IsGrowing => TargetReplicationFactor > 0 && AddingReplicas.Length > RemovingReplicas.Length;
 
     /// <summary>
-    /// Whether it is unknown, after metadata loss, which replicas have all records. The replica with the most complete log is then elected.
+    /// Whether it is unknown, after metadata loss or a crash, which replicas have all records. The replica with the most complete log is
+    /// then elected.
     /// </summary>
     public bool IsInDoubt =>
         Leader == NodeId.None
@@ -63,6 +64,16 @@ public sealed record PartitionImage
         && InSyncReplicas.IsEmpty
         && EligibleLeaderReplicas.IsEmpty
         && LastKnownEligibleLeaderReplicas.IsEmpty;
+
+    /// <summary>
+    /// The replicas that were complete until they crashed, the best first; empty if any replica is still known to be complete. A cluster
+    /// without eligible leader replicas retains the last of them in the ISR, and marks the partition as recovering.
+    /// </summary>
+    public ImmutableArray<NodeId> CrashedReplicas =>
+        Leader != NodeId.None || !EligibleLeaderReplicas.IsEmpty ? []
+        : InSyncReplicas.IsEmpty ? LastKnownEligibleLeaderReplicas
+        : LeaderRecoveryState == LeaderRecovery.Recovering ? InSyncReplicas
+        : [];
 
     internal PartitionImage InDoubt() =>
         this with

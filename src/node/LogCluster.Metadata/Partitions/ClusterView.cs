@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Partitions;
 
@@ -53,6 +54,19 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
         Image.Brokers.TryGetValue(broker, out var registered) ? DirectoryIds.DefaultOf(registered.LogDirectories) : DirectoryIds.Unassigned;
 
     public bool AllowsUncleanElection(TopicImage topic) => ConfigsOf(topic).UncleanLeaderElectionEnable;
+
+    /// <summary>
+    /// Returns whether the logs of these replicas are compared after the last complete one has crashed. Kafka and older releases do not
+    /// report their logs, and a topic that allows unclean elections does not wait.
+    /// </summary>
+    public bool ComparesLogs(TopicImage topic, IReadOnlyList<NodeId> replicas) =>
+        replicas.Count > 1
+        && !AllowsUncleanElection(topic)
+        && replicas.All(id => !Image.Brokers.TryGetValue(id, out var broker) || ReleaseLevels.Supports(broker.Features, ReleaseLevel.V013));
+
+    /// <summary>Returns whether a partition has no leader until its replicas have reported their logs.</summary>
+    public bool AwaitsLogs(TopicImage topic, PartitionImage partition) =>
+        partition.IsInDoubt || (!partition.CrashedReplicas.IsEmpty && ComparesLogs(topic, partition.Replicas));
 
     public Election ElectionFor(TopicImage topic) => AllowsUncleanElection(topic) ? Election.Unclean : Election.Online;
 

@@ -30,6 +30,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     /// <summary>A broker whose replica may have lost records, so it is not an eligible leader.</summary>
     public NodeId UncleanReplica { get; init; } = NodeId.None;
 
+    /// <summary>The replica with the most complete log, and whether even that log may lack committed records.</summary>
+    public (NodeId Leader, bool IsUnclean)? ElectedByLog { get; init; }
+
     /// <summary>The directory that a broker has reported for its replica.</summary>
     public (NodeId Broker, Uuid Directory)? AssignedDirectory { get; init; }
 
@@ -47,6 +50,30 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             record.LastKnownElr = [];
         return IsEmpty(record) ? null : record;
     }
+
+    /// <summary>
+    /// Builds the change that makes the crashed sole ISR member wait for an election by logs, in a cluster without eligible leader
+    /// replicas; see <see cref="PartitionImage.CrashedReplicas"/>.
+    /// </summary>
+    public static PartitionChangeRecord AwaitLogs(TopicImage topic, int index) =>
+        new()
+        {
+            TopicId = topic.Id,
+            PartitionId = index,
+            Leader = topic.Partitions[index].Leader == NodeId.None ? PartitionChanges.LeaderUnchanged : NodeId.None.Value,
+            LeaderRecoveryState = LeaderRecovery.Recovering,
+        };
+
+    /// <summary>Builds the change that puts a leaderless partition in doubt; see <see cref="PartitionImage.IsInDoubt"/>.</summary>
+    public static PartitionChangeRecord Doubt(TopicImage topic, int index) =>
+        new()
+        {
+            TopicId = topic.Id,
+            PartitionId = index,
+            Isr = [],
+            LastKnownElr = [],
+            LeaderRecoveryState = LeaderRecovery.Recovering,
+        };
 
     /// <summary>Returns the record for all changes of the partition; null when nothing changes.</summary>
     public PartitionChangeRecord? Build()
@@ -106,12 +133,16 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         // No other replica is known to match the new leader: it is alone in the ISR and recovers first.
         InSyncReplicas = [leader];
         record.Isr = [leader.Value];
-        if (old.LeaderRecoveryState == LeaderRecovery.Recovered)
+        if (old.LeaderRecoveryState == LeaderRecovery.Recovered || ElectedByLog is not null)
             record.LeaderRecoveryState = LeaderRecovery.Recovering;
     }
 
     private (NodeId Leader, bool IsUnclean) Choose()
     {
+        if (ElectedByLog is { } elected)
+            return elected;
+        if (!old.CrashedReplicas.IsEmpty && WaitsForLogs)
+            return (NodeId.None, false);
         if (Election == Election.Preferred && IsComplete(Replicas[0]))
             return (Replicas[0], false);
         if (IsComplete(old.Leader))
@@ -119,7 +150,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         // A broker that this controller has not heard from may be dead, so others come first.
         if (Replicas.Where(IsComplete).OrderBy(cluster.Unheard.Contains).FirstOrDefault(NodeId.None) is var clean && clean != NodeId.None)
             return (clean, false);
-        if (LastKnownLeader() is { } lastKnown)
+        if (LastKnownLeader() is { } lastKnown && !WaitsForLogs)
             return (lastKnown, true);
         var active = Election switch
         {
@@ -133,6 +164,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         };
         return (active, active != NodeId.None);
     }
+
+    /// <summary>Whether a crashed replica must not lead yet, because it would truncate a replica that has more of its records.</summary>
+    private bool WaitsForLogs => Election != Election.UncleanByOperator && cluster.ComparesLogs(topic, Replicas);
 
     private NodeId First(Func<NodeId, bool> isFit) => Replicas.FirstOrDefault(isFit, NodeId.None);
 

@@ -49,7 +49,6 @@ internal sealed class ControllerTakeover(
             await Task.WhenAll(
                 metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync)
             );
-            await new LogEndSurvey(host, raft, runtime, probe.AddressOf).RunAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
         {

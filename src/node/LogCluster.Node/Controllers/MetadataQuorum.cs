@@ -265,6 +265,7 @@ public sealed partial class MetadataQuorum : IDisposable
         _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
         var probe = new BrokerProbe(_peers, _transport, _runtime, _settings);
         _ = _runtime.Loops.RunAsync("broker probe", () => probe.RunAsync(_cache, Applied));
+        _ = _runtime.Loops.RunAsync("log end survey", new LogEndSurvey(_controllerHost, Raft, Applied, _runtime, probe.AddressOf).RunAsync);
         var migration = new MigrationMonitor(_controllerHost, Raft, new ControllerSoftware(this, _runtime));
         _ = _runtime.Loops.RunAsync(
             "controller takeover",

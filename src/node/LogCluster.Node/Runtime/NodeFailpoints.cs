@@ -16,6 +16,18 @@ public sealed record NodeFailpoints
     /// <summary>Defers the batches behind a producer's rejected first batch. Otherwise its retry is out of order.</summary>
     public bool DefersOvertakingBatches { get; init; } = true;
 
+    /// <summary>Defers an unknown producer's batch once. Otherwise it overtakes a first batch that a former leader rejects.</summary>
+    public bool DefersUnknownProducers { get; init; } = true;
+
+    /// <summary>Waits for the other replicas if a crashed log may lack records. Otherwise it truncates the replica that has them.</summary>
+    public bool DistrustsCrashedLogs { get; init; } = true;
+
+    /// <summary>Forwards the batches of kafkajs to a new leader. Otherwise kafkajs drops them, and reports success.</summary>
+    public bool ForwardsBatches { get; init; } = true;
+
+    /// <summary>Reads all requests of kafkajs before a shutdown closes its connection. Otherwise kafkajs drops their batches.</summary>
+    public bool DrainsProducers { get; init; } = true;
+
     /// <summary>Allocates producer ids in advance. Otherwise the first producer waits for the controller.</summary>
     public bool PrefetchesProducerIds { get; init; } = true;
 
