@@ -121,7 +121,27 @@ public sealed class BrokerClient : IDisposable
     {
         var pending = new PendingRequest<TResponse>(TRequest.Key, version);
         await SendFrameAsync(TRequest.Key, request, version, pending, timeout);
-        using var deadline = BreakAfter(timeout, TRequest.Key);
+        return await ReceiveAsync(pending, TRequest.Key, timeout);
+    }
+
+    /// <summary>Sends a request, and then returns the task of its response. Both tasks throw <see cref="IOException"/>.</summary>
+    public async Task<Task<BrokerResponse<TResponse>>> PipelineAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan timeout
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        var pending = new PendingRequest<TResponse>(TRequest.Key, version);
+        await SendFrameAsync(TRequest.Key, request, version, pending, timeout);
+        return ReceiveAsync(pending, TRequest.Key, timeout);
+    }
+
+    private async Task<BrokerResponse<TResponse>> ReceiveAsync<TResponse>(PendingRequest<TResponse> pending, ApiKey key, TimeSpan timeout)
+        where TResponse : IMessage<TResponse>
+    {
+        using var deadline = BreakAfter(timeout, key);
         return await pending.Task;
     }
 

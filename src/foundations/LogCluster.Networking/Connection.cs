@@ -561,6 +561,9 @@ public sealed partial class Connection : IDisposable
         }
     }
 
+    /// <inheritdoc cref="IFrameChannel.EndSending"/>
+    internal void EndSending() => _channel.EndSending();
+
     /// <summary>Closes the connection through no fault of its peer.</summary>
     public void Dismiss()
     {

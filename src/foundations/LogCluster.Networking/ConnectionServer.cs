@@ -312,6 +312,25 @@ public sealed partial class ConnectionServer(
         connection.Dispose();
     }
 
+    /// <summary>
+    /// Stops accepting connections, and half-closes the selected ones. Completes when their peers have closed them and all their requests
+    /// have run, so that no request is lost on its way. Call <see cref="StopAsync"/> afterwards.
+    /// </summary>
+    public Task DrainAsync(Func<Connection, bool> selects)
+    {
+        lock (_lock)
+        {
+            _stopping = true;
+            foreach (var listener in _listeners)
+                listener.Dispose();
+            _listeners.Clear();
+            var drained = _connections.Where(running => selects(running.Key)).ToList();
+            foreach (var (connection, _) in drained)
+                connection.EndSending();
+            return Task.WhenAll(drained.Select(running => running.Value));
+        }
+    }
+
     /// <summary>Refuses new connections and closes the open ones; completes when the last request has finished.</summary>
     public async Task StopAsync()
     {

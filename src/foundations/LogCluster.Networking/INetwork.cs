@@ -113,6 +113,12 @@ public interface IFrameChannel : IDisposable
     /// </summary>
     /// <param name="hasMore">Whether another frame follows immediately, so that both may be sent together.</param>
     ValueTask SendAsync(WireWriter frame, bool hasMore = false);
+
+    /// <summary>
+    /// Half-closes the connection: the peer sees its end, but the frames that the peer has sent still arrive. Later sends are discarded.
+    /// A network without half-close closes the connection. Thread-safe.
+    /// </summary>
+    void EndSending() => Dispose();
 }
 
 /// <summary>

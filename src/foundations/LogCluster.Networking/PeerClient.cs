@@ -60,6 +60,22 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         return await client.SendAsync(request, version, timeout);
     }
 
+    /// <summary>
+    /// As <see cref="SendAsync"/>, but returns the task of the response once the request is sent, so that a caller can order its requests.
+    /// </summary>
+    public async Task<Task<BrokerResponse<TResponse>>> PipelineAsync<TRequest, TResponse>(
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan timeout
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        var client = await ConnectedAsync(address, timeout);
+        return await client.PipelineAsync(request, version, timeout);
+    }
+
     private async Task<BrokerClient> ConnectedAsync(PeerAddress address, TimeSpan timeout)
     {
         var (abandoned, startedAt) = (_attempt.Token, time.GetTimestamp());

@@ -9,6 +9,7 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 
@@ -23,6 +24,9 @@ internal sealed class BrokerService : IDisposable
     /// <summary>How long a controlled shutdown waits for other brokers to take over leadership.</summary>
     private static readonly TimeSpan ControlledShutdownMax = TimeSpan.FromSeconds(30);
 
+    /// <summary>How long a shutdown waits for kafkajs producers to close their connections, which usually takes one round trip.</summary>
+    private static readonly TimeSpan DrainMax = TimeSpan.FromSeconds(2);
+
     private readonly NodeRuntime _runtime;
     private readonly NodeId _self;
     private readonly NodeConfig _config;
@@ -34,6 +38,7 @@ internal sealed class BrokerService : IDisposable
     private readonly ClockMonitor _clock;
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
+    private readonly LeaderRouter _forwardingRouter;
     private readonly GroupSampler _sampler;
     private readonly BrokerMetrics? _metrics;
     private readonly AsyncLock _limitsTurn = new();
@@ -75,7 +80,10 @@ internal sealed class BrokerService : IDisposable
         _clock.Load();
         runtime.Clock.IsAlone = _clock.IsAlone;
         var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
-        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
+        // Older releases accept this prefix as a node's client id.
+        _forwardingRouter = new(_self, "broker", ProduceForwarder.RequestTimeout, replicas.Replication, runtime);
+        var forwarder = new ProduceForwarder(_self, services.Records, replicas.Replication, _forwardingRouter);
+        var table = new ApiTable(apis.ForBroker(forwarder), services.Authorizer, metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
             WaitingBudget = runtime.Budgets.Waiting,
@@ -199,6 +207,21 @@ internal sealed class BrokerService : IDisposable
                 new Duration(hasController ? ControlledShutdownMax : BrokerLifecycle.SilenceMax)
             );
         await _lifecycle.LeaveAsync(ControlledShutdownMax);
+        if (_runtime.Failpoints.DrainsProducers)
+            await DrainProducersAsync();
+    }
+
+    /// <summary>Forwards the last requests of kafkajs producers, which may not retry them; see <see cref="ProduceForwarder"/>.</summary>
+    private async Task DrainProducersAsync()
+    {
+        try
+        {
+            await _server.DrainAsync(connection => connection.ProtocolState is ForwardingLane).WaitAsync(DrainMax, _runtime.Time);
+        }
+        catch (TimeoutException)
+        {
+            // A client that does not close its connection must not delay the shutdown further.
+        }
     }
 
     /// <summary>
@@ -224,6 +247,7 @@ internal sealed class BrokerService : IDisposable
         _replicas.Transactions.ProducerIds.StopPrefetching();
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();
+        _forwardingRouter.Dispose();
     }
 
     /// <summary>

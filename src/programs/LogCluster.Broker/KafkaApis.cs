@@ -16,6 +16,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 
@@ -60,10 +61,10 @@ internal sealed class KafkaApis(
     }
 
     /// <summary>Creates the handlers for the broker listeners, which serve clients and other brokers.</summary>
-    public IReadOnlyList<IApiHandler> ForBroker() =>
+    public IReadOnlyList<IApiHandler> ForBroker(ProduceForwarder forwarder) =>
         [
             .. OfEveryNode(services.Controller, isController: false),
-            .. OfRecords(),
+            .. OfRecords(forwarder),
             .. OfGroups(),
             .. OfQueues(),
             .. OfTransactions(),
@@ -125,7 +126,7 @@ internal sealed class KafkaApis(
         ];
     }
 
-    private IReadOnlyList<IApiHandler> OfRecords()
+    private IReadOnlyList<IApiHandler> OfRecords(ProduceForwarder forwarder)
     {
         var sessions = new FetchSessionCache(config.MaxIncrementalFetchSessionCacheSlots, runtime.Time, runtime.Random)
         {
@@ -133,7 +134,7 @@ internal sealed class KafkaApis(
         };
         return
         [
-            new ProduceHandler(services.Produce, _advertised),
+            new ProduceHandler(services.Produce, forwarder, _advertised),
             new FetchHandler(services.Fetch, sessions, _advertised, runtime.Time),
             new DeleteRecordsHandler(services.Deletion),
             new ListOffsetsHandler(services.Partitions, services.Quotas, replicas.Live, runtime.Time),

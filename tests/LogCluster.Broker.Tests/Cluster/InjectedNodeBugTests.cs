@@ -37,6 +37,24 @@ public sealed class InjectedNodeBugTests
         );
 
     [Fact]
+    public void A_first_batch_that_is_overtaken_on_another_broker_is_caught() =>
+        AssertCaught(new() { DefersUnknownProducers = false }, () => new OvertakingTests().The_first_batch_is_at_the_former_leader(0));
+
+    [Fact]
+    public void A_crashed_replica_that_truncates_the_intact_one_is_caught() =>
+        AssertCaught(new() { DistrustsCrashedLogs = false }, () =>
+            new LostTailTests().A_replica_that_lost_its_tail_waits_for_the_other("async")
+        );
+
+    [Fact]
+    public void A_former_leader_that_rejects_kafkajs_is_caught() =>
+        AssertCaught(new() { ForwardsBatches = false }, () => new ForwardingTests().No_send_fails_or_is_reordered_during_elections(1));
+
+    [Fact]
+    public void A_shutdown_that_discards_requests_of_kafkajs_is_caught() =>
+        AssertCaught(new() { DrainsProducers = false }, new ForwardingTests().A_controlled_shutdown_stores_every_request_that_was_sent);
+
+    [Fact]
     public void A_producer_id_allocation_on_first_use_is_caught() =>
         AssertCaught(new() { PrefetchesProducerIds = false }, () =>
             new ProducerIdTests().New_producers_start_during_a_controller_outage(0)

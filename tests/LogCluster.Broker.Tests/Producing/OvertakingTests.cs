@@ -46,6 +46,38 @@ public sealed class OvertakingTests
         });
     }
 
+    /// <param name="first">Above 0, the producer's state has expired, or its topic was created again.</param>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(70)]
+    public void The_first_batch_is_at_the_former_leader(int first)
+    {
+        using var trial = new Trial([1, 2], []);
+        trial.Cluster.Run(1, async former =>
+        {
+            await trial.LeadAsync(2, 1);
+            using var leader = await trial.Cluster.ConnectAsync(2);
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(leader, first + 1));
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(leader, first + 2));
+            Assert.Equal(ErrorCode.NotLeaderOrFollower, await SendAsync(former, first));
+            if (first > 0)
+            {
+                Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(leader, first));
+                Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(leader, first + 1));
+            }
+
+            for (var sequence = first; sequence < first + 3; sequence++)
+                Assert.Equal(ErrorCode.None, await SendAsync(leader, sequence));
+        });
+    }
+
+    [Fact]
+    public void An_unknown_producer_is_not_deferred_if_the_partition_has_had_only_one_leader()
+    {
+        using var trial = new Trial([1, 2], []);
+        trial.Cluster.Run(1, async leader => Assert.Equal(ErrorCode.None, await SendAsync(leader, 70)));
+    }
+
     /// <summary>The append would accept the second batch if the follower became the leader in the meantime.</summary>
     [Fact]
     public void A_follower_rejects_the_second_batch_before_the_append()
@@ -57,8 +89,8 @@ public sealed class OvertakingTests
 
         rejected.OnResult(Batch(0), follower, ErrorCode.NotLeaderOrFollower);
 
-        Assert.Equal(ErrorCode.NotLeaderOrFollower, rejected.Defer(Batch(1), follower)?.Error);
-        Assert.Null(rejected.Defer(Batch(0), follower));
+        Assert.Equal(ErrorCode.NotLeaderOrFollower, rejected.Defer(Batch(1), follower, hadOtherLeader: false)?.Error);
+        Assert.Null(rejected.Defer(Batch(0), follower, hadOtherLeader: false));
 
         static ProducedBatch Batch(int sequence) => new(TopicKey.Named("t"), 0, new(Batches.Idempotent(5, 0, sequence, "a")));
     }

@@ -14,6 +14,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     private SimulatedChannel? _peer;
     private TimeSpan _lastArrival;
     private bool _isDropped;
+    private bool _hasEndedSending;
 
     /// <summary>The rest of a send that held several frames.</summary>
     private ReadOnlyMemory<byte> _unread;
@@ -85,11 +86,18 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
                 throw new IOException("The connection broke.");
             _framing.Complete(frame);
             var bytes = Bytes(frame);
-            if (!_isDropped)
-                world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(bytes));
+            if (!_isDropped && !_hasEndedSending)
+                world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(() => _peer._arrived.TryPost(bytes)));
         }
 
         return default;
+    }
+
+    public void EndSending()
+    {
+        _hasEndedSending = true;
+        if (!_isDropped && !IsBroken)
+            world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(_peer._arrived.Close));
     }
 
     /// <summary>The bytes of the frame, with those of its regions from their files.</summary>
@@ -111,11 +119,11 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     }
 
     /// <summary>A frame never overtakes an earlier one.</summary>
-    private void ArriveLater(byte[] bytes)
+    private void ArriveLater(Action arrive)
     {
         var arrival = world.Now + world.Links.NextDelay();
         _lastArrival = arrival > _lastArrival ? arrival : _lastArrival + TimeSpan.FromTicks(1);
-        world.Schedule(_lastArrival - world.Now, Context, () => _arrived.TryPost(bytes));
+        world.Schedule(_lastArrival - world.Now, Context, arrive);
     }
 
     /// <summary>If no frame has passed for this long, none passes any more. Neither end learns of it.</summary>

@@ -23,6 +23,9 @@ namespace LogCluster.KafkaApi.Gateway;
 /// </summary>
 public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
 {
+    /// <summary>The state of a direct connection whose client has named its software (KIP-511), which kafkajs never does.</summary>
+    private static readonly object NamedSoftware = new();
+
     private readonly ApiTable _table = node.Table;
 
     /// <summary>The APIs that have a route. Any other API closes the client's connection.</summary>
@@ -58,6 +61,8 @@ public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
             return new(default, new(ForwardedConnection.Greet(node, connection, header, client)));
         }
 
+        if (versions is { Request.ClientSoftwareName.Length: > 0 })
+            connection.ProtocolState ??= NamedSoftware;
         return connection.ProtocolState switch
         {
             GatewayClient gateway => gateway.Start(frame, versions?.Request, usage),

@@ -11,9 +11,11 @@ namespace LogCluster.KafkaApi.Records;
 /// Handles Produce 3-13: appends one batch per partition directly from the request buffer. Appends precede the first wait, so a
 /// connection's acks=all requests replicate concurrently. A transaction's first batch is the exception: the coordinator must first verify
 /// the partition, or add it (v12+, KIP-890). Errors include the current leader (v10+, KIP-951). With acks=0 there is no response; as in
-/// Kafka, a failure closes the connection so that the client refreshes its metadata.
+/// Kafka, a failure closes the connection so that the client refreshes its metadata. The <see cref="ProduceForwarder"/> completes the
+/// batches of kafkajs after a leader change.
 /// </summary>
-public sealed class ProduceHandler(ProduceService service, AdvertisedListeners advertised) : ApiHandler<ProduceRequest, ProduceResponse>
+public sealed class ProduceHandler(ProduceService service, ProduceForwarder forwarder, AdvertisedListeners advertised)
+    : ApiHandler<ProduceRequest, ProduceResponse>
 {
     /// <summary>The first version whose response names the current leader (KIP-951).</summary>
     private const short LeaderHintVersion = 10;
@@ -28,6 +30,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {
         var call = CallOf(request, context);
+        using var forwardable = CopyIfForwardable(call, context);
         var appending = service.AppendAsync(context.Client, call);
         await (appending.IsCompleted ? appending : HoldNextRequestAsync(appending, context));
         context.ReleaseRequest();
@@ -40,6 +43,8 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
                 ? throw new InvalidFrameException($"A Produce request with acks=0 failed with {failed.Result.Error}.")
                 : null;
         await service.AcknowledgeAsync(call, request.TimeoutMs);
+        if (forwardable is not null)
+            await forwarder.ForwardAsync(forwardable, request.TimeoutMs);
         var response = Respond(request, call);
         if (context.Version >= LeaderHintVersion)
             HintAtLeaders(response, context.Connection);
@@ -59,10 +64,17 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
         return new(batches, request.Acks, request.TransactionalId, context.Version, context.RequestBytes)
         {
             OnBehalfOf = Caller.TryParse(request.OnBehalfOf),
+            IsForwarded = request.IsForwarded,
             IsPipelined = request.IsPipelined,
             LeavesHeadroom = request.LeavesHeadroom,
         };
     }
+
+    /// <summary>Any other connection state belongs to a gateway, or to a client that is not kafkajs.</summary>
+    private ForwardableCall? CopyIfForwardable(ProduceCall call, RequestContext context) =>
+        context.Connection.ProtocolState is null or ForwardingLane && forwarder.MayForward(call)
+            ? new(call, context.Caller, (ForwardingLane)(context.Connection.ProtocolState ??= forwarder.OpenLane()), context.RentForWait)
+            : null;
 
     /// <summary>Delays the connection's next request until these batches are appended, to preserve their order.</summary>
     private static async ValueTask HoldNextRequestAsync(ValueTask appending, RequestContext context)

@@ -295,6 +295,18 @@ public sealed class RequestContext(
     public bool TryBudgetWait() =>
         _entries is null || Table.WaitingBudget is not { } waiting || _entries.TryMoveTo(waiting.ShareOf(Caller.Principal));
 
+    /// <summary>
+    /// Returns a buffer for bytes of the frame that outlive it. If the budget for waiting requests is full, the buffer takes the place of
+    /// the frame in the request budget, which delays the user's later requests.
+    /// </summary>
+    public PooledBuffer RentForWait(int bytes)
+    {
+        if (Table.WaitingBudget?.ShareOf(Caller.Principal) is { } waiting && waiting.TryAcquire(bytes))
+            return new(bytes, waiting);
+        frame.Budget?.Charge(bytes);
+        return new(bytes, frame.Budget);
+    }
+
     /// <summary>Releases the frame before a wait. The decoded entries remain charged to a budget.</summary>
     public void ReleaseRequest()
     {

@@ -32,6 +32,9 @@ internal interface ISocketTransport : IByteTransport
 
     /// <summary>The number of bytes in the socket's receive buffer. Throws if the socket is closed.</summary>
     int UnreadBytes { get; }
+
+    /// <summary>Shuts down the sending direction. Throws if the socket is closed.</summary>
+    void EndSending();
 }
 
 /// <summary>A transport that sends from a file without a copy.</summary>

@@ -40,6 +40,8 @@ internal sealed class PolledSocket : IFileTransport
 
     public int UnreadBytes => _socket.Available;
 
+    public void EndSending() => _socket.Shutdown(SocketShutdown.Send);
+
     public int Receive(Span<byte> destination)
     {
         var count = CountOf(LinuxCalls.Receive(_handle, destination, destination.Length, 0), _readable);

@@ -30,6 +30,8 @@ internal sealed class PortableSocket : ISocketTransport
 
     public int UnreadBytes => _socket.Available;
 
+    public void EndSending() => _socket.Shutdown(SocketShutdown.Send);
+
     /// <summary>
     /// Whether the peer has closed the connection. Portable calls detect this only after all received bytes have been read.
     /// </summary>

@@ -41,6 +41,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _heldBytes;
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
+    private volatile bool _hasEndedSending;
     private bool _hasReceived;
     private bool _isFirstReceive = true;
     private int _framesInTurn;
@@ -290,12 +291,30 @@ internal sealed class TcpFrameChannel : IFrameChannel
         {
             try
             {
-                await _sender.SendAsync(frame, hasMore);
+                if (!_hasEndedSending)
+                    await _sender.SendAsync(frame, hasMore);
             }
             catch (ObjectDisposedException)
             {
                 throw ClosedHere();
             }
+            catch (IOException) when (_hasEndedSending)
+            {
+                // A failed send would close the connection, and discard the frames that are not read yet.
+            }
+        }
+    }
+
+    public void EndSending()
+    {
+        _hasEndedSending = true;
+        try
+        {
+            _socket.EndSending();
+        }
+        catch (Exception e) when (e is ObjectDisposedException or SocketException)
+        {
+            // The connection has ended already.
         }
     }
 

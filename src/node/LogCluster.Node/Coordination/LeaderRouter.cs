@@ -99,11 +99,22 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         TimeSpan? requestTimeout = null
     )
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse>
+        where TResponse : IMessage<TResponse> =>
+        _clients.For(leader).SendAsync(AddressOf(leader), request, version, requestTimeout ?? timeout);
+
+    /// <inheritdoc cref="PeerClient.PipelineAsync"/>
+    public Task<Task<BrokerResponse<TResponse>>> PipelineAsync<TRequest, TResponse>(
+        NodeId leader,
+        IRequest<TRequest, TResponse> request,
+        short version
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => _clients.For(leader).PipelineAsync(AddressOf(leader), request, version, timeout);
+
+    private PeerAddress AddressOf(NodeId leader)
     {
         Invariant.Check(leader != self);
-        var address = replication.AddressOf(leader) ?? throw new IOException($"The address of broker {leader} is unknown.");
-        return _clients.For(leader).SendAsync(address, request, version, requestTimeout ?? timeout);
+        return replication.AddressOf(leader) ?? throw new IOException($"The address of broker {leader} is unknown.");
     }
 
     /// <summary>Returns a client for internal calls to another broker. It reflects the current metadata, so do not keep it.</summary>

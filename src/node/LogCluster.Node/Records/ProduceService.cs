@@ -52,7 +52,11 @@ public sealed class ProduceService(
     {
         var isNode = node.Quotas.IsNode(client);
         if (isNode && call.OnBehalfOf is { } caller)
+        {
+            call.IsOfClient = call.IsForwarded;
             return AppendPaidAsync(client.Sender with { Caller = caller }, call);
+        }
+
         node.Quotas.ChargeProduced(client, call.SizeBytes);
         call.IsOfClient = !isNode;
         if (!isNode)
@@ -228,7 +232,9 @@ public sealed class ProduceService(
     {
         if (!call.IsOfClient)
             return Append(call, batch, partition, transaction);
-        if (_rejected.Defer(batch, partition) is { } deferred && node.Failpoints.DefersOvertakingBatches)
+        var hadOtherLeader =
+            partition is { Leadership.Epoch.Value: > 0 } && node.Partitions.BrokerCount > 1 && node.Failpoints.DefersUnknownProducers;
+        if (_rejected.Defer(batch, partition, hadOtherLeader) is { } deferred && node.Failpoints.DefersOvertakingBatches)
             return deferred;
         var result = Append(call, batch, partition, transaction);
         // A partition that has begun to verify a transaction awaits the retry itself.
@@ -322,6 +328,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     /// The caller on whose behalf another node's <see cref="ProduceRouter"/> sent this call. Ignored unless the sender is a node.
     /// </summary>
     public Caller? OnBehalfOf { get; init; }
+
+    /// <summary>Whether another node's <see cref="ProduceForwarder"/> sent this call for <see cref="OnBehalfOf"/>.</summary>
+    public bool IsForwarded { get; init; }
 
     /// <summary>Whether <see cref="DiskHeadroom"/> may reject the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }

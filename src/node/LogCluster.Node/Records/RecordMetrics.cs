@@ -22,6 +22,11 @@ public sealed class RecordMetrics(Meter meter, TopicLabels topics)
         null,
         "Batches that were rejected, or not replicated in time."
     );
+    private readonly Counter<long> _forwarded = meter.CreateCounter<long>(
+        "logcluster.produce.forwarded",
+        null,
+        "Batches that this broker forwarded to a new leader for kafkajs producers."
+    );
     private readonly Counter<long> _fetchErrors = meter.CreateCounter<long>(
         "logcluster.fetch.errors",
         null,
@@ -49,6 +54,8 @@ public sealed class RecordMetrics(Meter meter, TopicLabels topics)
         else if (bytes > 0)
             done.Add(bytes, new KeyValuePair<string, object?>("topic", topics.Of(topic)));
     }
+
+    public void Forwarded() => _forwarded.Add(1);
 
     public void ProducesWaiting(int change) => _producesWaiting.Add(change);
 

@@ -10,6 +10,10 @@ namespace LogCluster.Node.Records;
 /// Prevents pipelined batches from overtaking the rejected first batch of an idempotent producer. A log accepts any sequence from an
 /// unknown producer, whose state may have expired. If it appended the second batch, every retry of the first would be out of order. The
 /// node therefore remembers the earliest rejected batch, even if the partition does not exist yet, and defers later ones. Thread-safe.
+/// <para>
+/// The first batch may also be at a former leader. An unknown producer that starts after sequence 0 is therefore deferred once. Producers
+/// retry in sequence order, so the retry of that batch proves that no earlier batch is outstanding.
+/// </para>
 /// </summary>
 internal sealed class RejectedBatches(TimeProvider time)
 {
@@ -30,14 +34,21 @@ internal sealed class RejectedBatches(TimeProvider time)
     private long _endMs;
 
     /// <summary>Returns a retriable error if the batch must wait for the retry of an earlier batch; otherwise null.</summary>
-    public ProduceResult? Defer(ProducedBatch batch, Partition? partition)
+    /// <param name="hadOtherLeader">Whether the producer may have sent an earlier batch to another broker.</param>
+    public ProduceResult? Defer(ProducedBatch batch, Partition? partition, bool hadOtherLeader)
     {
-        if (partition is not { IsClosed: false } || !HasEntries() || !TryRead(batch, out var key, out var sequence))
-            return null;
-        if (Find(key) is not { } earliest || !ProducerSequence.IsAfter(sequence, earliest.Sequence))
+        if (partition is not { IsClosed: false } || !(hadOtherLeader || HasEntries()) || !TryRead(batch, out var key, out var sequence))
             return null;
         if (partition.Log.FindProducer(key.ProducerId) is not null)
             return null;
+        var earliest = Find(key)?.Sequence;
+        if (earliest is null || !ProducerSequence.IsAfter(sequence, earliest.Value))
+        {
+            if (!hadOtherLeader || sequence <= 0 || sequence == earliest)
+                return null;
+            Add(key, sequence);
+        }
+
         // A follower does not leave the rejection to the append, because it may become the leader before the append begins.
         return partition.IsLeader ? ProduceResult.Deferred : ProduceResult.Refused(ErrorCode.NotLeaderOrFollower);
     }

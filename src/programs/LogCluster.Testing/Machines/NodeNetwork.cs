@@ -99,6 +99,8 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
         public ValueTask SendAsync(WireWriter frame, bool hasMore = false) => channel.SendAsync(frame, hasMore);
 
+        public void EndSending() => channel.EndSending();
+
         public void Dispose()
         {
             foreach (var owner in owners)
