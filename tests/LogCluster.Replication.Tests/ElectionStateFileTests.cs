@@ -30,10 +30,25 @@ public sealed class ElectionStateFileTests
         _disk.FlushDirectory("/");
         _disk.Crash(SimulatedDiskCrash.PowerLoss);
         Assert.Equal(state, _file.Read());
-        Assert.Equal(
-            """{"leaderId":1,"leaderEpoch":3,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAABQ","data_version":1}""",
+        Assert.Matches(
+            """^{"leaderId":1,"leaderEpoch":3,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAABQ","data_version":1,"crc32c":\d+}$""",
             Encoding.UTF8.GetString(_disk.ReadAllBytes("/m/quorum-state"))
         );
+    }
+
+    [Fact]
+    public void No_flipped_bit_changes_the_epoch_or_the_vote()
+    {
+        var state = new ElectionState(new NodeId(1), new LeaderEpoch(37), new NodeId(2), new Uuid(5));
+        _file.Write(state);
+        for (var bit = 0; bit < 8 * _disk.Stat("/m/quorum-state").LengthBytes; bit++)
+        {
+            _file.Write(state);
+            _disk.CorruptByte("/m/quorum-state", bit / 8, (byte)(1 << (bit % 8)));
+            var read = state;
+            Assert.True(Record.Exception(() => read = _file.Read()) is null or InvalidDataException);
+            Assert.Equal(state, read);
+        }
     }
 
     [Fact]

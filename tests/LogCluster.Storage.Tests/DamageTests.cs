@@ -6,10 +6,10 @@ using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests;
 
-/// <summary>Recovery of damage in the middle of a log, in contrast to the torn end after a crash.</summary>
+/// <summary>Recovery of damage in the middle of a log that may be truncated, because its records can be restored from elsewhere.</summary>
 public sealed class DamageTests
 {
-    private readonly TestLog _test = new(LogConfig.Default);
+    private readonly TestLog _test = new(LogConfig.Default) { IsRestorable = true };
 
     /// <summary>Two messages of magic 1, as Kafka wrote them before 0.11.</summary>
     private static readonly byte[] OldMessages = Convert.FromHexString(
@@ -99,7 +99,7 @@ public sealed class DamageTests
     [Fact]
     public void Whole_segments_after_the_damage_are_kept_too()
     {
-        var test = new TestLog(TestLog.Small);
+        var test = new TestLog(TestLog.Small) { IsRestorable = true };
         for (var i = 0; i < 30; i++)
             test.Append();
         Assert.True(test.Log.SegmentCount > 2);

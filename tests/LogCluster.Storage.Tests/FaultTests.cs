@@ -94,7 +94,7 @@ public sealed class FaultTests
     }
 
     [Fact]
-    public void A_flipped_bit_is_truncated_after_a_crash_and_reported_after_a_clean_stop()
+    public void A_flipped_bit_is_reported_to_readers_and_by_crash_recovery()
     {
         for (var i = 0; i < 4; i++)
             _test.Append();
@@ -107,10 +107,8 @@ public sealed class FaultTests
             Assert.InRange(cursor.NextOffset, 1, 3);
         }
 
-        _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
-        Assert.InRange(_test.Log.LogEndOffset, 1, 3);
-        Assert.True(_test.Log.RecoveryReport.BytesTruncated > 0);
-        Assert.Equal(_test.Log.LogEndOffset, _test.ReadAll().Count);
+        var damage = Assert.Throws<CorruptLogException>(() => _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill));
+        Assert.Equal((2, 4), (damage.Offset, damage.EndOffset));
     }
 
     [Theory]

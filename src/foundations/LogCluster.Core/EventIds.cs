@@ -73,6 +73,7 @@ public static class EventIds
     public const int MetadataRecordsLost = 2032;
     public const int CopyRestored = 2040;
     public const int StaysObserver = 2041;
+    public const int VoterUnconfirmed = 2042;
 
     // 3000: storage
     public const int DirectoryFormatted = 3001;
@@ -98,6 +99,8 @@ public static class EventIds
     public const int ReplicaMoved = 3023;
     public const int ReplicaMoveFailed = 3024;
     public const int DirectoryMissing = 3025;
+    public const int CheckpointCorrupt = 3026;
+    public const int OffsetsSkipped = 3027;
     public const int RetentionDeleted = 3030;
     public const int RecordsRemoved = 3031;
     public const int FinishedRemovedEarly = 3032;

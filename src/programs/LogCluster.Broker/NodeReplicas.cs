@@ -53,6 +53,7 @@ internal sealed partial class NodeReplicas : IDisposable
             Failed = (partition, reason) => runtime.Failures.Report(FailureDomain.Partition, partition.ToString(), reason),
             SetAside = LogOutdatedLogSetAside,
             DirectoryMissing = LogDirectoryMissing,
+            OffsetsSkipped = LogOffsetsSkipped,
         };
         Environment = new(self, config, Live, runtime, Partitions, Replication, metrics?.Meter, rules)
         {
@@ -148,6 +149,14 @@ internal sealed partial class NodeReplicas : IDisposable
             + "its disk or correct log.dirs. If it is lost, \"logctl partitions elect-leader --unclean\" continues with an empty log"
     )]
     private partial void LogDirectoryMissing(TopicPartition partition, Uuid directory);
+
+    [LoggerMessage(
+        EventId = EventIds.OffsetsSkipped,
+        Level = LogLevel.Error,
+        Message = "The only replica of {Partition} has lost its last {Count} flushed records, because a segment file was deleted or "
+            + "shortened. Their offsets are not reused, and the next record gets offset {Offset}. Restore them from a backup"
+    )]
+    private partial void LogOffsetsSkipped(TopicPartition partition, long count, long offset);
 
     [LoggerMessage(
         EventId = EventIds.StraySetAside,

@@ -312,11 +312,13 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     public void OnUnopened(TopicPartition partition, Exception fault)
     {
         // I/O errors and corruption have their own messages; any other exception is a bug.
-        if (fault is IOException or InvalidDataException)
+        if (fault is IOException or InvalidDataException or CorruptLogException)
             LogReplicaUnopened(partition, fault.Message);
         else
             _runtime.Failures.Report(FailureDomain.Partition, partition.ToString(), fault);
     }
+
+    public void OnCheckpointCorrupt(string path) => LogCheckpointCorrupt(path);
 
     public void OnDamaged(PartitionLog log)
     {
@@ -381,9 +383,16 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.ReplicaUnopened,
         Level = LogLevel.Error,
-        Message = "The log of {Partition} could not be opened, and its replica here is offline until the node restarts: {Reason}"
+        Message = "The log of {Partition} could not be opened, and its replica here is offline: {Reason}"
     )]
     private partial void LogReplicaUnopened(TopicPartition partition, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.CheckpointCorrupt,
+        Level = LogLevel.Warning,
+        Message = "Ignored the corrupt checkpoint {File}, and derived its offsets from the logs. Check the disk"
+    )]
+    private partial void LogCheckpointCorrupt(string file);
 
     [LoggerMessage(
         EventId = EventIds.RecoveryTruncated,

@@ -50,7 +50,7 @@ public static class FindingText
             Finding.UnreachableFromHere f => $"broker {f.Broker.Id} is running, but {f.Broker.Address} cannot be reached from here",
             Finding.LogsTruncated f =>
                 $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. Files "
-                    + "named *.damaged contain the truncated data",
+                    + "named *.damaged, if any, contain the truncated data",
             Finding.ReplicasRefetching f =>
                 $"broker {f.Broker} is refetching {Partitions(f.Partitions, "after missing a compaction")}. The replicas rejoin "
                     + "the ISR automatically, given disk space; until then, an unclean election can restore deleted records",

@@ -40,7 +40,7 @@ internal static class ExpectedOutcomes
         var isDamaged = kind switch
         {
             "meta.properties" => !IsRefusal(fault),
-            "quorum-state" => fault is FileFault.Empty or FileFault.Truncated,
+            "quorum-state" => fault is FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped,
             // Other controllers have the metadata. Alone, only what was not flushed may go; after a power failure nothing tells that from a
             // lost log.
             "metadata log" when count > 1 => fault == FileFault.BitFlipped && moment == FaultMoment.AfterStop,
@@ -77,8 +77,10 @@ internal static class ExpectedOutcomes
             ("segment", FileFault.BitFlipped) => SomeOrAll,
             // The rest of the log is served.
             ("segment", not (FileFault.NotRenamable or FileFault.DiskFull)) => Some,
-            // After a crash, recovery sets the sound records behind the damage aside.
-            ("last segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
+            // Recovery truncates no flushed record, so the log waits for a repair.
+            ("last segment", FileFault.Truncated) => Offline,
+            ("last segment", FileFault.BitFlipped) when moment == FaultMoment.AfterCrash => Offline,
+            ("last segment", FileFault.Missing or FileFault.Empty or FileFault.BitFlipped) => Some,
             ("last segment", FileFault.DiskFull) => NoAppends,
             ("last segment", _) when KeepsFromOpening(fault) => Offline,
             // The file cannot be created again.
@@ -96,7 +98,7 @@ internal static class ExpectedOutcomes
             ("segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated) => Some,
             ("segment", _) when KeepsFromOpening(fault) => $"{Some}; after a restart {All}",
             ("last segment", FileFault.Missing) => $"{Some}, no appends; after a restart {Some}",
-            ("last segment", FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
+            ("last segment", FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => $"{Some}; after a restart {Offline}",
             ("last segment", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
             ("last segment", _) when KeepsFromOpening(fault) => $"{Some}, no appends; after a restart {All}",
             ("journal", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",

@@ -40,7 +40,8 @@ public sealed class TieredLogTests
     public void An_ordinary_log_that_a_crash_left_during_retention_is_served()
     {
         using var broker = Stopped(isInFile: true, isTiered: false);
-        broker.Machine.Disk.DeleteFile(FirstSegment);
+        broker.Machine.Disk.Rename(FirstSegment, $"{FirstSegment}.deleted");
+        broker.Machine.Disk.DeleteFile($"/data/{CleanShutdownMarker.FileName}");
         broker.Start();
         Assert.Equal(["second"], Read(broker, offset: 1));
     }

@@ -163,7 +163,9 @@ public sealed class DamagedSegmentTests
             await FillAsync(connection);
         });
         broker.Kill();
-        broker.Machine.Disk.CorruptByte(First, 65);
+        // A power failure has lost the first write.
+        using (var file = broker.Machine.Disk.Open(First, DiskOpen.Existing))
+            file.Write(0, new byte[65]);
         broker.Start();
         broker.Run(_ => broker.Machine.Run(broker.Node.RefreshMetricsAsync));
         Assert.Equal(1, meters.Read("logcluster.partitions.truncated"));

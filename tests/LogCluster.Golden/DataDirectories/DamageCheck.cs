@@ -11,6 +11,7 @@ internal static class DamageCheck
         var report = new GoldenReport(name);
         CheckLookups(report, archive, undamaged);
         CheckFlippedBit(report, archive);
+        CheckCorruptLogs(report, archive);
         CheckEpochs(report, archive);
         return report;
     }
@@ -28,6 +29,16 @@ internal static class DamageCheck
             else
                 report.Fail($"{found?.Offset} instead of {line}");
         }
+    }
+
+    /// <summary>Kafka truncates a log at a flipped bit above the recovery point. Only these logs stay closed here.</summary>
+    private static void CheckCorruptLogs(GoldenReport report, OpenedArchive archive)
+    {
+        var found = string.Join(", ", archive[1].FindCorruptLogs().Select(log => $"{log.Partition} at {log.Damage.Offset}"));
+        if (found == "flipped-middle-0 at 94, flipped-tail-0 at 115")
+            report.Pass();
+        else
+            report.Fail($"the corrupt logs are: {found}");
     }
 
     /// <summary>A flipped bit below the recovery point is damage, and not the end of the log.</summary>

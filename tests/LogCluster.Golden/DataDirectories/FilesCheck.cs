@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Golden.Batches;
 using LogCluster.Records;
 using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Golden.DataDirectories;
@@ -100,6 +101,9 @@ internal static class FilesCheck
     private static void Compare(GoldenReport report, string what, byte[] expected, string file)
     {
         var found = File.Exists(file) ? File.ReadAllBytes(file) : null;
+        // Kafka ignores the trailing whitespace that encodes our checksum.
+        if (found is not null && Path.GetFileName(file) == LeaderEpochCheckpoint.FileName)
+            found = [.. found.AsSpan().TrimEnd(" \t\n"u8), (byte)'\n'];
         if (found is not null && found.AsSpan().SequenceEqual(expected))
             report.Pass();
         else

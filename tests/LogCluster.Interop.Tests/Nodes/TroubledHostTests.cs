@@ -40,6 +40,31 @@ public sealed class TroubledHostTests : IDisposable
         await ServeAndStopAsync(node);
     }
 
+    /// <summary>FUSE and network file systems may interrupt any call. Here every second call of each thread fails.</summary>
+    [Theory]
+    [InlineData("fsync,fdatasync,syncfs")]
+    [InlineData("statfs,newfstatat,mkdir,mkdirat,rename,renameat,unlink,unlinkat,ftruncate,pwrite64,pwritev,sendfile")]
+    public async Task A_node_repeats_system_calls_that_a_signal_interrupts(string calls)
+    {
+        var trace = Path.Combine(_folder, "trace");
+        // The question mark skips a call that this architecture lacks.
+        var known = $"?{calls.Replace(",", ",?", StringComparison.Ordinal)}";
+        await using var node = await BrokerProcess.StartAsync("log.flush.policy=group");
+        var tracing = new Tool(
+            "strace",
+            ["-f", "-o", trace, "-e", $"trace={known}", "-e", $"inject={known}:error=EINTR:when=1+2", "-p", $"{node.ProcessId}"]
+        ).TryAsync();
+        await Wait.UntilAsync(
+            () => !File.ReadAllText($"/proc/{node.ProcessId}/status").Contains("TracerPid:\t0\n", StringComparison.Ordinal)
+        );
+
+        await ServeAndStopAsync(node);
+
+        await tracing;
+        Assert.Contains("(INJECTED)", await File.ReadAllTextAsync(trace), StringComparison.Ordinal);
+        Assert.DoesNotContain(node.Lines, line => line.Contains("Interrupted system call", StringComparison.Ordinal));
+    }
+
     private Task BeginAsync(string trouble) => File.WriteAllTextAsync(Path.Combine(_folder, trouble), "");
 
     private async Task<BrokerProcess> CreateOnTroubledHostAsync()

@@ -47,6 +47,8 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("transactions", TransactionScenario.Run, [.. TransactionBugList.Names]),
         new("power", PowerFailureScenario.Run, [.. PowerFailureScenario.Bugs]),
         new("durability", DurabilityScenario.Run, [.. DurabilityBugList.Names]),
+        new("damage", DamageScenario.Run, [.. DamageBugList.Names]),
+        new("clones", CloneScenario.Run, [CloneScenario.Bug]),
         new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Bugs]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Bugs]),

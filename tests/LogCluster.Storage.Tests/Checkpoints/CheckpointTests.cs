@@ -13,7 +13,7 @@ public sealed class CheckpointTests
     public CheckpointTests() => _disk.CreateDirectory(Root);
 
     [Fact]
-    public void Offsets_are_written_as_Kafka_writes_them()
+    public void Offsets_are_written_in_the_format_of_Kafka_with_a_checksum_entry()
     {
         var offsets = new SortedDictionary<TopicPartition, long>
         {
@@ -22,7 +22,7 @@ public sealed class CheckpointTests
             [new("a.b-c", 0)] = long.MaxValue,
         };
         OffsetCheckpoint.Write(_disk, $"{Root}/c", offsets);
-        Assert.Equal("0\n3\na.b-c 0 9223372036854775807\nb 2 0\nb 10 7\n", _disk.TryReadText($"{Root}/c"));
+        Assert.Matches(@"^0\n4\na.b-c 0 9223372036854775807\nb 2 0\nb 10 7\n#crc32c 0 -\d+\n$", _disk.TryReadText($"{Root}/c"));
         Assert.Equal(offsets, OffsetCheckpoint.Read(_disk, $"{Root}/c"));
         Assert.Equal(["c"], _disk.ListFiles(Root));
     }

@@ -3,6 +3,7 @@ using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests.Directories;
@@ -194,7 +195,7 @@ public sealed class LogDirectoryTests
     }
 
     [Fact]
-    public void Records_that_replace_those_truncated_by_recovery_are_neither_durable_nor_compacted()
+    public void Records_that_replace_lost_records_are_neither_durable_nor_compacted()
     {
         var directory = Open();
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
@@ -203,7 +204,8 @@ public sealed class LogDirectoryTests
         log.Flush();
         directory.WriteCheckpoints();
         OffsetCheckpoint.Write(_disk, $"{Root}/{OffsetCheckpoint.CleanerFile}", [KeyValuePair.Create(Partition, 20L)]);
-        _disk.CorruptByte($"{log.Directory}/00000000000000000000.log", (4 * TestBatch.Of(2).Length) + RecordBatchLayout.HeaderSizeBytes);
+        using (var file = _disk.Open($"{log.Directory}/00000000000000000000.log", DiskOpen.Existing))
+            file.SetLength(4 * TestBatch.Of(2).Length);
         _disk.Crash(SimulatedDiskCrash.ProcessKill);
         log = Open().Find(Partition)!;
         Assert.Equal((8, 8), (log.LogEndOffset, log.CompactedOffset));
@@ -237,15 +239,15 @@ public sealed class LogDirectoryTests
 
     /// <summary>
     /// A replica that copies a compacted log may end with a batch after a gap. So does a log in which the disk has changed the last offset,
-    /// but then one bit differs.
+    /// but then one bit differs, and the log stays closed.
     /// </summary>
     [Theory]
-    [InlineData(6, 6, 0L, 5L)]
-    [InlineData(1, 0, 0L, 5L)]
-    [InlineData(7, 0, 0L, 6L)]
-    [InlineData(16, 0, 0L, 6L, 15L)]
+    [InlineData(6L, 6, 0L, 5L)]
+    [InlineData(null, 0, 0L, 5L)]
+    [InlineData(7L, 0, 0L, 6L)]
+    [InlineData(16L, 0, 0L, 6L, 15L)]
     public void A_kill_keeps_the_last_batch_after_a_gap_unless_a_flipped_bit_explains_the_gap(
-        long endOffset,
+        long? endOffset,
         long highWatermark,
         params long[] baseOffsets
     )
@@ -255,7 +257,7 @@ public sealed class LogDirectoryTests
         Assert.All(baseOffsets, baseOffset => Assert.True(log.AppendAsFollower(TestBatch.Of(baseOffset: baseOffset), 0).Succeeded));
         directory.WriteHighWatermarks([KeyValuePair.Create(Partition, highWatermark)]);
         _disk.Crash(SimulatedDiskCrash.ProcessKill);
-        Assert.Equal(endOffset, Open().Find(Partition)!.LogEndOffset);
+        Assert.Equal(endOffset, Open().Find(Partition)?.LogEndOffset);
     }
 
     [Fact]

@@ -147,7 +147,8 @@ internal sealed class DirectoryLife : IDisposable
             File.Delete(PathOf(CleanShutdownMarker.FileName));
             File.Delete(PathOf("recovery-point-offset-checkpoint"));
             using var segment = File.OpenHandle(SegmentAt(damagedSegment), FileMode.Open, FileAccess.Write);
-            RandomAccess.Write(segment, "damage"u8, RecordBatchLayout.HeaderSizeBytes);
+            // A power failure has lost the first write.
+            RandomAccess.Write(segment, new byte[RecordBatchLayout.HeaderSizeBytes], 0);
         });
 
     /// <summary>It skips the flushes, which would only cost time.</summary>

@@ -35,6 +35,9 @@ internal sealed class TestLog
 
     public long NowMs { get; set; } = TestBatch.StartMs;
 
+    /// <inheritdoc cref="LogOpenOptions.IsRestorable"/>
+    public bool IsRestorable { get; set; }
+
     public IReadOnlyList<string> Files => Disk.ListFiles(Directory);
 
     public PartitionLog Open(bool clean = true, long recoveryPoint = 0, long logStartOffset = 0) =>
@@ -48,6 +51,7 @@ internal sealed class TestLog
                 WasCleanlyClosed = clean,
                 RecoveryPoint = recoveryPoint,
                 LogStartOffset = logStartOffset,
+                IsRestorable = IsRestorable,
                 WallClockMs = NowMs,
             }
         );

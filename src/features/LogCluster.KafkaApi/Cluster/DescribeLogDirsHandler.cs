@@ -28,7 +28,10 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
     {
         var directories = partitionTable.Directories;
         var moves = directories.Moves.ToLookup(move => move.Log);
-        var places = Wanted(request).SelectMany(partition => LogsOf(partition, moves[partition.Log])).ToLookup(log => log.Directory);
+        var places = Wanted(request)
+            .SelectMany(partition => LogsOf(partition, moves[partition.Log]))
+            .Concat(directories.ForPartitions.SelectMany(directory => CorruptLogsOf(directory, request)))
+            .ToLookup(log => log.Directory);
         return new(
             new DescribeLogDirsResponse
             {
@@ -76,6 +79,27 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
                 .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => partitionTable.Find(topic.Topic, index)))
                 .OfType<Partition>();
 
+    /// <summary>
+    /// Describes the logs that stay closed because they are corrupt. An election by log length waits for their end offsets. Such a log
+    /// reports one record less than its intact part, so that an intact replica wins a tie.
+    /// </summary>
+    private IEnumerable<DescribedLog> CorruptLogsOf(LogDirectory directory, DescribeLogDirsRequest request) =>
+        from log in directory.FindCorruptLogs()
+        where partitionTable.IsAssigned(log.Partition)
+        where request.Topics?.Exists(topic => topic.Topic == log.Partition.Topic && topic.Partitions.Contains(log.Partition.Partition)) != false
+        select new DescribedLog(
+            directory,
+            log.Partition.Topic,
+            new()
+            {
+                PartitionIndex = log.Partition.Partition,
+                DamagedOffset = log.Damage.Offset,
+                DamagedFile = log.Damage.File,
+                EndOffset = Math.Max(0, log.Damage.Offset - 1),
+                LatestEpoch = log.Damage.Epoch.Value,
+            }
+        );
+
     private IEnumerable<DescribedLog> LogsOf(Partition partition, IEnumerable<LogMove> moves)
     {
         var directory = partitionTable.Directories.Of(partition.Log);
@@ -97,7 +121,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
             DamagedFile = partition.Faults.Damage?.File ?? "",
             IsRefetching = partition.Faults.RequiresRefetch,
-            WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
+            WasTruncated = partition.Log.RecoveryReport.WasTruncated,
             EndOffset = isLeaderless ? partition.Log.LogEndOffset : -1,
             LatestEpoch = isLeaderless ? partition.Log.LeaderEpochs.Latest.Value : -1,
             IsIntact = isLeaderless && ReplicaIntegrity.IsIntact(partition, directory),

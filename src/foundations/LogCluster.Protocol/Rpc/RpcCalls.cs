@@ -165,6 +165,12 @@ public static class RpcCalls
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =
         new(RpcId.RestoreMetadata, ClusterAction, BulkBytes, 30, Idempotent);
 
+    // Clone detection, between controllers.
+    public static RpcCall<EmptyMessage, ControllerProcess> IdentifyController { get; } =
+        new(RpcId.IdentifyController, ClusterAction, SmallBytes, 2, Idempotent);
+    public static RpcCall<VoterProcessRequest, ControllerProcess> FindVoterProcess { get; } =
+        new(RpcId.FindVoterProcess, ClusterAction, SmallBytes, 3, Idempotent);
+
     // Standby operations, from a tool to the standby coordinator.
     public static RpcCall<EmptyMessage, StandbyReport> DescribeStandby { get; } =
         new(RpcId.DescribeStandby, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);

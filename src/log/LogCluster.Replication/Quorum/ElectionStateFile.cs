@@ -6,8 +6,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// The <c>quorum-state</c> file of a metadata log: Kafka's JSON, read in data versions 0 and 1 and written in version 1. A write is
-/// durable when it returns.
+/// The <c>quorum-state</c> file of a metadata log: Kafka's JSON, read in data versions 0 and 1 and written in version 1. It has an
+/// additional <c>crc32c</c> property, which Kafka ignores, because a changed epoch or vote could elect two leaders. A write is durable when
+/// it returns.
 /// </summary>
 public sealed class ElectionStateFile(IDisk disk, string directory)
 {
@@ -29,12 +30,15 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
             var root = json.RootElement;
             var directoryId =
                 root.TryGetProperty("votedDirectoryId", out var text) && Uuid.TryParse(text.GetString(), out var id) ? id : Uuid.Zero;
-            return new ElectionState(
+            var state = new ElectionState(
                 new NodeId(root.GetProperty("leaderId").GetInt32()),
                 new LeaderEpoch(root.GetProperty("leaderEpoch").GetInt32()),
                 new NodeId(root.GetProperty("votedId").GetInt32()),
                 directoryId
             );
+            return root.TryGetProperty("crc32c", out var checksum) && checksum.GetUInt32() != ChecksumOf(state)
+                ? throw new FormatException("The checksum does not match.")
+                : state;
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
         {
@@ -46,13 +50,13 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
         }
     }
 
-    public void Write(ElectionState state)
-    {
-        var json =
-            $"{{\"leaderId\":{state.Leader},\"leaderEpoch\":{state.Epoch},\"votedId\":{state.VotedFor},"
-            + $"\"votedDirectoryId\":\"{state.VotedForDirectory}\",\"data_version\":1}}";
-        disk.ReplaceFile(FilePath, Encoding.UTF8.GetBytes(json));
-    }
+    public void Write(ElectionState state) => disk.ReplaceText(FilePath, $"{{{PropertiesOf(state)},\"crc32c\":{ChecksumOf(state)}}}");
+
+    private static uint ChecksumOf(ElectionState state) => Crc32C.Compute(Encoding.UTF8.GetBytes(PropertiesOf(state)));
+
+    private static string PropertiesOf(ElectionState state) =>
+        $"\"leaderId\":{state.Leader},\"leaderEpoch\":{state.Epoch},\"votedId\":{state.VotedFor},"
+        + $"\"votedDirectoryId\":\"{state.VotedForDirectory}\",\"data_version\":1";
 }
 
 /// <summary>The state that a voter persists across restarts: the epoch, its leader, and the vote cast (KIP-595, KIP-853).</summary>

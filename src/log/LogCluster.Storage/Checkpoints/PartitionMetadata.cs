@@ -24,11 +24,11 @@ public static class PartitionMetadata
     }
 
     /// <summary>
-    /// Returns whether a topic id differs from the expected id in exactly one character, which indicates corruption. The file has no
+    /// Returns whether a topic id differs from the expected id in up to three characters, which indicates corruption. The file has no
     /// checksum, but the random ids of two topics differ in nearly all characters.
     /// </summary>
     public static bool IsDamaged(Uuid found, Uuid expected) =>
-        found.ToString().Zip(expected.ToString()).Count(pair => pair.First != pair.Second) == 1;
+        found.ToString().Zip(expected.ToString()).Count(pair => pair.First != pair.Second) is >= 1 and <= 3;
 
     public static void Write(IDisk disk, string partitionDirectory, Uuid topicId, bool durable) =>
         disk.ReplaceText(Path.Combine(partitionDirectory, FileName), $"version: 0\ntopic_id: {topicId}", durable);

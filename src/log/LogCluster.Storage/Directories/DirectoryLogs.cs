@@ -76,7 +76,17 @@ internal sealed class DirectoryLogs
     public string NewPath(TopicPartition partition, PartitionDirectoryKind kind) =>
         PathOf(PartitionDirectoryName.Make(partition, kind, _random));
 
-    public PartitionLog Open(string name, TopicPartition partition, LogConfig config, long wallClockMs, bool isOnlyCopy = false)
+    /// <summary>Opens the log in a subdirectory, with its checkpointed offsets.</summary>
+    /// <param name="isOnlyCopy">See <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
+    /// <param name="isRestorable">See <see cref="LogOpenOptions.IsRestorable"/>.</param>
+    public PartitionLog Open(
+        string name,
+        TopicPartition partition,
+        LogConfig config,
+        long wallClockMs,
+        bool isOnlyCopy = false,
+        bool isRestorable = false
+    )
     {
         var directory = PathOf(name);
         var log = PartitionLog.Open(
@@ -88,6 +98,7 @@ internal sealed class DirectoryLogs
             {
                 LogStartOffset = Checkpoints.LogStartOffsetOf(partition) ?? 0,
                 HasLogStartOffset = Checkpoints.LogStartOffsetOf(partition) is not null,
+                IsLogStartOffsetLost = partition != MetadataPartition && Checkpoints.CorruptFiles.Contains(OffsetCheckpoint.LogStartFile),
                 MayBeTiered = HasBucket && partition != MetadataPartition,
                 RecoveryPoint = Checkpoints.RecoveryPointOf(partition),
                 HighWatermark = Checkpoints.HighWatermarks.GetValueOrDefault(partition),
@@ -95,6 +106,7 @@ internal sealed class DirectoryLogs
                 WasCleanlyClosed = _wasCleanlyClosed,
                 MarkIdBase = ReserveMarkIds(),
                 IsOnlyCopy = isOnlyCopy,
+                IsRestorable = isRestorable,
                 WallClockMs = wallClockMs,
             }
         );

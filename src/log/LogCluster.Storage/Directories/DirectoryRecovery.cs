@@ -1,3 +1,4 @@
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage.Directories;
@@ -10,6 +11,8 @@ internal sealed class DirectoryRecovery(
     ILogDirectoryObserver? observer
 )
 {
+    private readonly JournalCoverage _coverage = new(directory.Disk, directory.Path);
+
     /// <summary>True if any log is missing, too short, corrupt, or could not be opened.</summary>
     public bool IsIncomplete { get; private set; }
 
@@ -17,6 +20,7 @@ internal sealed class DirectoryRecovery(
 
     public void Run()
     {
+        directory.Checkpoints.CorruptFiles.ForEach(name => observer?.OnCheckpointCorrupt(directory.PathOf(name)));
         var found = new List<(string Name, TopicPartition Partition, SortedDictionary<TopicPartition, PartitionLog> Logs)>();
         var files = directory.Disk.ListFiles(directory.Path);
         foreach (var name in files.Where(SpillFiles.IsName))
@@ -120,12 +124,7 @@ internal sealed class DirectoryRecovery(
     {
         try
         {
-            var log = directory.Open(
-                name,
-                partition,
-                options.TopicConfigs?.GetValueOrDefault(partition.Topic) ?? options.Config,
-                options.WallClockMs
-            );
+            var log = OpenLog(name, partition, isCopy: ReferenceEquals(logs, directory.Futures));
             lock (directory.Sync)
             {
                 logs.Add(partition, log);
@@ -140,6 +139,23 @@ internal sealed class DirectoryRecovery(
                     directory.Unopened.Add(partition, fault);
                 OnUnopened(partition, fault);
             }
+        }
+    }
+
+    /// <summary>Opens a log. It is truncated at corrupt records only if it is a copy, or if the journal replay restores them.</summary>
+    private PartitionLog OpenLog(string name, TopicPartition partition, bool isCopy)
+    {
+        var config = options.TopicConfigs?.GetValueOrDefault(partition.Topic) ?? options.Config;
+        try
+        {
+            return directory.Open(name, partition, config, options.WallClockMs, isRestorable: isCopy);
+        }
+        catch (CorruptLogException damage)
+        {
+            damage.TopicId = PartitionMetadata.Read(directory.Disk, directory.PathOf(name));
+            if (!_coverage.Covers(partition, damage.TopicId, damage.Offset, damage.EndOffset))
+                throw;
+            return directory.Open(name, partition, config, options.WallClockMs, isRestorable: true);
         }
     }
 

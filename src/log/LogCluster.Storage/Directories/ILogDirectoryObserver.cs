@@ -9,6 +9,9 @@ public interface ILogDirectoryObserver
     /// <summary>Called when opening a log found corruption; see its <see cref="PartitionLog.RecoveryReport"/>.</summary>
     void OnDamaged(PartitionLog log) { }
 
+    /// <summary>Called for each checkpoint file that is corrupt. Its offsets are derived from the logs instead.</summary>
+    void OnCheckpointCorrupt(string path) { }
+
     /// <summary>Called when a log could not be opened.</summary>
     void OnUnopened(TopicPartition partition, Exception fault) { }
 

@@ -31,14 +31,17 @@ internal sealed class LogCheckpoints
     public LogCheckpoints(IDisk disk, string directory, Func<IReadOnlyList<PartitionLog>> logs, Func<HashSet<TopicPartition>> unopened)
     {
         (_disk, _directory, _logs, _unopened) = (disk, directory, logs, unopened);
-        _recoveryPoints = Read(OffsetCheckpoint.RecoveryPointFile);
-        _logStarts = Read(OffsetCheckpoint.LogStartFile);
-        _cleaned = Read(OffsetCheckpoint.CleanerFile);
+        _recoveryPoints = Load(OffsetCheckpoint.RecoveryPointFile);
+        _logStarts = Load(OffsetCheckpoint.LogStartFile);
+        _cleaned = Load(OffsetCheckpoint.CleanerFile);
         _hasCompacted = _cleaned.Count > 0;
-        HighWatermarks = Read(OffsetCheckpoint.HighWatermarkFile);
+        HighWatermarks = Load(OffsetCheckpoint.HighWatermarkFile);
         _withOffsets = [.. _recoveryPoints.Keys, .. _logStarts.Keys];
         _withHighWatermark = [.. HighWatermarks.Keys];
     }
+
+    /// <summary>The names of the checkpoint files that were corrupt at startup, and are ignored.</summary>
+    public List<string> CorruptFiles { get; } = [];
 
     /// <summary>The checkpointed high watermarks at startup.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks { get; }
@@ -53,6 +56,14 @@ internal sealed class LogCheckpoints
 
     /// <summary>Returns the offset up to which a log was compacted; null if it never was.</summary>
     public long? CompactedOffsetOf(TopicPartition partition) => _cleaned.TryGetValue(partition, out var offset) ? offset : null;
+
+    private SortedDictionary<TopicPartition, long> Load(string file)
+    {
+        var offsets = OffsetCheckpoint.TryParse(_disk.TryReadHint(Path.Combine(_directory, file)) ?? "");
+        if (offsets is null)
+            CorruptFiles.Add(file);
+        return offsets ?? [];
+    }
 
     private SortedDictionary<TopicPartition, long> Read(string file) => OffsetCheckpoint.Read(_disk, Path.Combine(_directory, file));
 

@@ -218,6 +218,13 @@ public sealed class LogDirectory : IDisposable
             return _logs.Unopened.GetValueOrDefault(partition);
     }
 
+    /// <summary>Returns the logs that stay closed because their flushed records are corrupt.</summary>
+    public IReadOnlyList<(TopicPartition Partition, CorruptLogException Damage)> FindCorruptLogs()
+    {
+        lock (_logs.Sync)
+            return [.. _logs.Unopened.Where(log => log.Value is CorruptLogException).Select(log => (log.Key, (CorruptLogException)log.Value))];
+    }
+
     /// <summary>
     /// Writes the directory's identity. Called during formatting, and to add a directory id to a directory that predates those ids.
     /// </summary>
@@ -291,8 +298,9 @@ public sealed class LogDirectory : IDisposable
             if (_logs.Metadata is not null)
                 return _logs.Metadata;
             var name = DirectoryLogs.MetadataPartition.ToString();
+            // The quorum detects lost records, and refetches them.
             if (_disk.DirectoryExists(_logs.PathOf(name)))
-                return _logs.Metadata = _logs.Open(name, DirectoryLogs.MetadataPartition, config, wallClockMs, isOnlyCopy);
+                return _logs.Metadata = _logs.Open(name, DirectoryLogs.MetadataPartition, config, wallClockMs, isOnlyCopy, !isOnlyCopy);
             return _logs.Metadata = _logs.Create(
                 DirectoryLogs.MetadataPartition,
                 PartitionDirectoryKind.Log,

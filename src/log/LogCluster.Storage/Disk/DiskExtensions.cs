@@ -124,10 +124,13 @@ public static class DiskExtensions
         ReadPieces(file, from, to, (position, piece) => target.Write(at + position - from, piece));
 
     /// <summary>CRC-32C of the first bytes of a file.</summary>
-    public static uint ChecksumOf(this IDiskFile file, long lengthBytes)
+    public static uint ChecksumOf(this IDiskFile file, long lengthBytes) => file.ChecksumOf(0, lengthBytes);
+
+    /// <summary>CRC-32C of the bytes between two positions of a file.</summary>
+    public static uint ChecksumOf(this IDiskFile file, long from, long to)
     {
         var checksum = 0u;
-        ReadPieces(file, 0, lengthBytes, (_, piece) => checksum = Crc32C.Append(checksum, piece));
+        ReadPieces(file, from, to, (_, piece) => checksum = Crc32C.Append(checksum, piece));
         return checksum;
     }
 

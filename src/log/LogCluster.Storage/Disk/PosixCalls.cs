@@ -5,9 +5,15 @@ using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Storage.Disk;
 
-/// <summary>System calls that .NET does not offer. Other systems than Linux get the closest call that .NET has.</summary>
+/// <summary>
+/// System calls that .NET does not offer. Other systems than Linux get the closest call that .NET has. A call that a signal interrupts is
+/// repeated, except for close(2), which has released its descriptor anyway, and the hints, whose result does not matter.
+/// </summary>
 internal static partial class PosixCalls
 {
+    /// <summary>EINTR.</summary>
+    public const int Interrupted = 4;
+
     private const int ReadOnly = 0;
     private const int CloseOnExec = 0x80000;
     private const int WillNeed = 3;
@@ -46,8 +52,8 @@ internal static partial class PosixCalls
         const int NoEntry = 2;
         if (!HasStat)
             return null;
-        Span<ulong> words = stackalloc ulong[StatWords];
-        if (Stat(path, words) == 0)
+        var words = new ulong[StatWords];
+        if (Uninterrupted(() => Stat(path, words)) == 0)
             return new FileIdentity(words[0], words[1]);
         return Marshal.GetLastPInvokeError() == NoEntry ? null : throw Fault($"stat of {path}");
     }
@@ -79,11 +85,11 @@ internal static partial class PosixCalls
             return;
         }
 
-        if (FDataSync(handle) == 0)
+        if (Uninterrupted(() => FDataSync(handle)) == 0)
             return;
         if (!WasUnsupported)
             throw Fault($"fdatasync of {path}");
-        if (FSync(handle) != 0)
+        if (Uninterrupted(() => FSync(handle)) != 0)
             throw Fault($"fsync of {path}");
     }
 
@@ -94,7 +100,7 @@ internal static partial class PosixCalls
             return;
         WithDirectory(path, descriptor =>
         {
-            if (FSync(descriptor) != 0)
+            if (Uninterrupted(() => FSync(descriptor)) != 0)
                 throw Fault($"fsync of {path}");
         });
     }
@@ -107,7 +113,7 @@ internal static partial class PosixCalls
         var isFlushed = false;
         WithDirectory(path, descriptor =>
         {
-            isFlushed = SyncFileSystem(descriptor) == 0;
+            isFlushed = Uninterrupted(() => SyncFileSystem(descriptor)) == 0;
             if (!isFlushed && !WasUnsupported)
                 throw Fault($"syncfs of {path}");
         });
@@ -116,7 +122,7 @@ internal static partial class PosixCalls
 
     private static void WithDirectory(string path, Action<int> action)
     {
-        var descriptor = Open(path, OperatingSystem.IsLinux() ? ReadOnly | CloseOnExec : ReadOnly);
+        var descriptor = Uninterrupted(() => Open(path, OperatingSystem.IsLinux() ? ReadOnly | CloseOnExec : ReadOnly));
         if (descriptor < 0)
             throw Fault($"open of {path}");
         try
@@ -127,6 +133,20 @@ internal static partial class PosixCalls
         {
             _ = Close(descriptor);
         }
+    }
+
+    /// <summary>
+    /// Repeats a call while it fails with EINTR, as FUSE and network file systems allow for any call. Unlike a failed flush, an interrupted
+    /// flush has discarded no data.
+    /// </summary>
+    private static int Uninterrupted(Func<int> call)
+    {
+        int result;
+        do
+        {
+            result = call();
+        } while (result < 0 && Marshal.GetLastPInvokeError() == Interrupted);
+        return result;
     }
 
     private static IOException Fault(string what)

@@ -64,17 +64,27 @@ public sealed class PosixDisk : IDisk
         return paths;
     }
 
-    /// <summary>Runs a file system call, and translates its errors into an <see cref="IOException"/> that names the file.</summary>
+    /// <summary>
+    /// Runs a file system call, and translates its errors into an <see cref="IOException"/> that names the file. Repeats it after EINTR,
+    /// which .NET does not do for every call.
+    /// </summary>
     private TResult Do<TResult>(string action, string path, Func<TResult> call)
     {
         _locked.Check(path);
-        try
+        while (true)
         {
-            return call();
-        }
-        catch (Exception fault) when (DiskFaults.IsFileFault(fault))
-        {
-            throw DiskFaults.Translate(action, path, fault);
+            try
+            {
+                return call();
+            }
+            catch (IOException fault) when (fault.HResult == PosixCalls.Interrupted)
+            {
+                // The call has changed nothing.
+            }
+            catch (Exception fault) when (DiskFaults.IsFileFault(fault))
+            {
+                throw DiskFaults.Translate(action, path, fault);
+            }
         }
     }
 

@@ -15,6 +15,9 @@ public sealed class LeaderEpochHistory
     private bool _isUnflushed;
     private bool _mayStayStale;
 
+    /// <summary>True if the last write failed, so that the file still has entries that were trimmed.</summary>
+    private bool _isStale;
+
     /// <summary>
     /// True if the file differs from memory in an epoch that starts at the log end offset. Startup drops such an epoch anyway.
     /// </summary>
@@ -189,14 +192,24 @@ public sealed class LeaderEpochHistory
         try
         {
             LeaderEpochCheckpoint.Write(_disk, _directory, entries, IsDurable);
-            (_isUnflushed, _isEndUnwritten) = (true, false);
+            (_isUnflushed, _isEndUnwritten, _isStale) = (true, false, false);
         }
         catch (IOException fault) when (_mayStayStale && !DeviceFault.Is(fault))
         {
             // See TrimTo.
+            _isStale = true;
         }
 
         _entries = entries;
+    }
+
+    /// <summary>
+    /// Repeats a failed write before a clean shutdown. The next startup would mistake the stale entries for a sign of lost segments.
+    /// </summary>
+    internal void WriteIfStale()
+    {
+        if (_isStale)
+            Replace(_entries);
     }
 
     /// <summary>Returns the checkpoint file's path for the caller to flush; null if the file was not written since the last call.</summary>

@@ -1,9 +1,8 @@
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Preserves data that recovery truncates. A torn write from a crash has no valid batch after it, and is discarded. Valid batches after a
-/// corrupt one indicate a disk or operator error, and may be the only copy. They are saved in the partition directory as
-/// <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
+/// Preserves data that recovery truncates. An incomplete last batch is discarded. Valid batches after an invalid one, as a power failure
+/// may leave them, are saved in the partition directory as <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
 /// </summary>
 internal sealed class DamagedData(IDisk disk, string directory)
 {
@@ -35,5 +34,23 @@ internal sealed class DamagedData(IDisk disk, string directory)
 
     /// <summary>Whether a valid batch follows the damage at this position.</summary>
     public static bool HasSoundBatch(LogSegment segment, int position, int fileBytes, long nextOffset) =>
-        BatchSearch.Find(segment.File, position, fileBytes, nextOffset, segment.BaseOffset + int.MaxValue + 1L) >= 0;
+        FindSoundBatch(segment, position, fileBytes, nextOffset) >= 0;
+
+    /// <summary>Returns the position of the first valid batch from the damage at this position on; -1 if there is none.</summary>
+    public static int FindSoundBatch(LogSegment segment, int position, int fileBytes, long nextOffset) =>
+        BatchSearch.Find(segment.File, position, fileBytes, nextOffset, segment.BaseOffset + int.MaxValue + 1L);
+
+    /// <summary>Returns the offset after a segment's last valid batch from this position on, or else <paramref name="offset"/>.</summary>
+    public static long FindEndOffset(LogSegment segment, int position, int fileBytes, long offset)
+    {
+        while (FindSoundBatch(segment, position, fileBytes, offset) is var found and >= 0)
+        {
+            position = found + 1;
+            using var reader = new BatchReader(segment.File, found, fileBytes);
+            while (reader.MoveNext() && reader.IsCrcValid && reader.Header.BaseOffset >= offset)
+                (position, offset) = (reader.NextPosition, reader.Header.NextOffset);
+        }
+
+        return offset;
+    }
 }

@@ -279,7 +279,12 @@ internal sealed class LogSegment
         {
             try
             {
-                File.SetLength(SizeBytes);
+                // Otherwise a power failure could mix these bytes into the next batch, which would look like corruption.
+                if (File.Length > SizeBytes)
+                {
+                    File.SetLength(SizeBytes);
+                    File.Flush();
+                }
             }
             catch (IOException)
             {

@@ -8,7 +8,8 @@ namespace LogCluster.Node.Controllers;
 /// <summary>
 /// Prevents a cloned disk from replacing its original. A clone that kept retrying its registration would succeed at the original's next
 /// restart, and serve old data. If the registered process still sends heartbeats a session timeout after this one began, this node
-/// therefore writes a marker file and refuses to run. A crashed predecessor sends none. Belongs to the <see cref="BrokerLifecycle"/>.
+/// therefore writes a marker file and refuses to run. A crashed predecessor sends none. The <see cref="BrokerLifecycle"/>
+/// reports the registration attempts, and <see cref="VoterIdentity"/> reports the clone of a controller.
 /// </summary>
 /// <param name="directory">The directory of the metadata log. Kafka ignores the marker there.</param>
 /// <param name="sessionTimeout">This node's <c>broker.session.timeout.ms</c>.</param>
@@ -64,7 +65,8 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
             throw Mark();
     }
 
-    private InvalidDataException Mark()
+    /// <summary>Marks this node as a duplicate, and returns the error with which it must terminate.</summary>
+    internal InvalidDataException Mark()
     {
         var reason = Explain();
         try
@@ -79,7 +81,7 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
     }
 
     private string Explain() =>
-        $"Another broker with node.id={self} was running at the same time as this node, so {directory} may be an outdated copy. "
+        $"Another process with node.id={self} was running at the same time as this node, so {directory} may be an outdated copy. "
         + "To add this machine to the cluster, give it a unique node.id and empty log directories. If this node has the data that you "
-        + $"want to keep, stop the other broker permanently and delete {Path.Combine(directory, FileName)}.";
+        + $"want to keep, stop the other process permanently and delete {Path.Combine(directory, FileName)}.";
 }

@@ -9,8 +9,10 @@ using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Quorum;
+using LogCluster.Node.Rpc;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Protocol;
 using LogCluster.Replication;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
@@ -45,7 +47,8 @@ public sealed partial class MetadataQuorum : IDisposable
     private ClusterEvents? _clusterEvents;
     private Task _resignation = Task.CompletedTask;
     private VoterMembership? _membership;
-    private Uuid _incarnation;
+    private readonly VoterIdentity? _identity;
+    private readonly Uuid _incarnation;
     private readonly Func<SortedDictionary<string, short>> _storedLevels;
     private readonly string _clusterId;
     private readonly List<ControllerClient> _clients = [];
@@ -57,6 +60,7 @@ public sealed partial class MetadataQuorum : IDisposable
         PartitionLog log,
         MetaProperties meta,
         MetadataCache cache,
+        DuplicateNodeGuard duplicates,
         HostRules rules
     )
     {
@@ -89,7 +93,7 @@ public sealed partial class MetadataQuorum : IDisposable
         );
         _storedLevels = () => StoppedMetadata.ReadLevels(log, snapshots);
         _peers.Voters = () => Raft.Voters;
-        Endpoint = new RaftEndpoint(Raft, wire, _peers);
+        Endpoint = new RaftEndpoint(Raft, wire, _peers) { Abstains = () => _identity?.IsMoving == true };
         _events = new QuorumEvents(Raft, _transport.IsSilent, settings.Quorum.Timers, runtime.Time, _logger);
         _metadataLoader = new StateMachineHost<MetadataCache>(new CommittedView(Raft), cache, runtime.Time)
         {
@@ -99,6 +103,20 @@ public sealed partial class MetadataQuorum : IDisposable
         };
         if (!settings.IsController)
             return;
+        if (settings.ControllerListeners.Count > 0)
+        {
+            _incarnation = Uuid.Random(runtime.OwnRandom());
+            var process = new ControllerProcess
+            {
+                ClusterId = meta.ClusterId,
+                NodeId = self.Id.Value,
+                DirectoryId = self.DirectoryId,
+                IncarnationId = _incarnation,
+            };
+            _identity = new VoterIdentity(Raft, _peers, OwnVoter(settings, self), process, duplicates, runtime, _logger);
+            _transport.MayVote = () => _identity.MayVote;
+        }
+
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
@@ -142,6 +160,9 @@ public sealed partial class MetadataQuorum : IDisposable
     /// <summary>The controller on this node; null on a node without one.</summary>
     public LocalController? LocalController { get; }
 
+    /// <summary>Registers the calls that this controller serves to other controllers.</summary>
+    public void AddTo(RpcTable controllerCalls) => _identity?.AddTo(controllerCalls);
+
     /// <summary>Returns whether the image contains this process's controller registration.</summary>
     public bool IsRegisteredIn(MetadataImage image) => image.Controllers.GetValueOrDefault(Raft.Self.Id)?.IncarnationId == _incarnation;
 
@@ -156,12 +177,13 @@ public sealed partial class MetadataQuorum : IDisposable
         NodeConfig config,
         LogDirectorySet directories,
         MetadataCache cache,
+        DuplicateNodeGuard duplicates,
         HostRules rules
     )
     {
         var directory = directories.Metadata;
         var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.WallClockMs, settings.MakesItsOwnCluster);
-        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, rules);
+        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, duplicates, rules);
         if (settings.MakesItsOwnCluster && quorum.Raft.LogEndOffset == 0 && directories.Logs.FirstOrDefault() is { } orphan)
         {
             quorum.Dispose();
@@ -271,8 +293,8 @@ public sealed partial class MetadataQuorum : IDisposable
             "controller takeover",
             new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, probe, migration).RunAsync
         );
-        if (_settings.ControllerListeners.Count > 0)
-            StartAmongOthers(guard, fail);
+        if (_identity is not null)
+            StartAmongOthers(_identity, guard, fail);
     }
 
     /// <summary>Periodically resolves the other controllers' host names, so that a failover does not wait for a slow DNS server.</summary>
@@ -309,18 +331,24 @@ public sealed partial class MetadataQuorum : IDisposable
         _membership?.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop) ?? Task.CompletedTask;
 
     /// <summary>Starts the registration and voter membership loops of a controller that other nodes can reach.</summary>
-    private void StartAmongOthers(FeatureGuard guard, Action<Exception> fail)
+    private void StartAmongOthers(VoterIdentity identity, FeatureGuard guard, Action<Exception> fail)
     {
         var timers = _settings.Quorum.Timers;
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
         var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
-        _incarnation = Uuid.Random(_runtime.OwnRandom());
+        _ = _runtime.Loops.RunAsync("voter identity", () => identity.RunAsync(fail));
         var registration = new ControllerRegistration(Raft, _cache, _metadataLoader.Applied, client, _settings, _incarnation);
-        _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
+        _ = _runtime.Loops.RunAsync("controller registration", async () =>
+        {
+            // A clone must not replace its original's registration.
+            await identity.Confirmed;
+            await registration.RunAsync();
+        });
         var membership = _membership = new VoterMembership(
             Raft,
             client,
             OwnVoter(_settings, Raft.Self),
+            identity,
             _clusterId,
             _settings,
             guard,

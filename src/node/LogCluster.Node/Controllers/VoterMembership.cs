@@ -25,6 +25,7 @@ internal sealed partial class VoterMembership(
     RaftDriver raft,
     ControllerClient client,
     Voter self,
+    VoterIdentity identity,
     string clusterId,
     NodeSettings settings,
     FeatureGuard features,
@@ -43,6 +44,8 @@ internal sealed partial class VoterMembership(
     /// </summary>
     private const int EagerPeriodsMax = 200;
 
+    private static readonly (int Epoch, long SinceMs) NoWatch = (-1, 0);
+
     /// <summary>The last leader epoch in which this voter reported under kraft.version 0.</summary>
     private LeaderEpoch _updatedEpoch = LeaderEpoch.None;
 
@@ -57,7 +60,7 @@ internal sealed partial class VoterMembership(
     /// <summary>
     /// The leader epoch in which this node is observing another voter with its id, and the monotonic time at which it began.
     /// </summary>
-    private (int Epoch, long SinceMs) _watch = (-1, 0);
+    private (int Epoch, long SinceMs) _watch = NoWatch;
 
     private RaftOptions Timers => settings.Quorum.Timers;
 
@@ -108,8 +111,10 @@ internal sealed partial class VoterMembership(
         try
         {
             _voterSinceOffset = IsVoter ? _voterSinceOffset ?? raft.LogEndOffset : null;
+            if (IsVoter && identity.MayVote)
+                _watch = NoWatch;
             if (voters.KRaftVersion == 0)
-                await UpdateOnceAsync(isVoter: known is not null);
+                await UpdateOnceAsync(isVoter: known is not null && identity.MayVote);
             else if (_hasJoined && known?.Key != self.Key)
                 OnRemoved();
             else if (known is null)
@@ -117,7 +122,7 @@ internal sealed partial class VoterMembership(
             else if (known.Key != self.Key)
                 await ReplaceIfGoneAsync(known.Key);
             else if ((settings.NamesControllerHosts || !settings.Quorum.IsAlone) && !known.Equals(self))
-                await UpdateAsync();
+                await (identity.MayVote ? UpdateAsync() : MoveIfGoneAsync());
             else if (Joins && !_hasJoined)
                 _hasJoined = await IsCommittedVoterAsync();
         }
@@ -155,21 +160,8 @@ internal sealed partial class VoterMembership(
     /// </summary>
     private async Task ReplaceIfGoneAsync(ReplicaKey other)
     {
-        if (!Joins)
-            return;
-        var askedAtMs = time.MonotonicMs();
-        var quorum = await client.DescribeQuorumAsync();
-        if (FindVoter(quorum, other) is not { } voter)
-            return;
-        if (_watch.Epoch != quorum.LeaderEpoch)
-            _watch = (quorum.LeaderEpoch, time.MonotonicMs());
-        var watchedMs = askedAtMs - _watch.SinceMs;
-        // The leader counts as having fetched just now. A new leader knows no fetch of the others yet, which proves nothing.
-        var silentMs =
-            voter.LastFetchTimestamp < 0 ? watchedMs : quorum.CurrentVoters.Max(one => one.LastFetchTimestamp) - voter.LastFetchTimestamp;
-        if (watchedMs - silentMs > Timers.FetchTimeoutMs)
-            OnTwinFound(other);
-        else if (silentMs > Timers.FetchTimeoutMs)
+        if (Joins && await IsGoneAsync(other))
+        {
             await client.LeaveVotersAsync(
                 new()
                 {
@@ -178,6 +170,39 @@ internal sealed partial class VoterMembership(
                     VoterDirectoryId = other.DirectoryId,
                 }
             );
+        }
+    }
+
+    /// <summary>
+    /// Replaces this voter's old address, at which no other voter reaches this process. If the voter is not silent, this node is its clone.
+    /// </summary>
+    private async Task MoveIfGoneAsync()
+    {
+        if (!await IsGoneAsync(self.Key) || identity.MayVote)
+            return;
+        identity.OnMoving();
+        await UpdateAsync();
+    }
+
+    /// <summary>Returns whether a voter with this node's id has been silent for a fetch timeout. Terminates this node if it fetches.</summary>
+    private async Task<bool> IsGoneAsync(ReplicaKey other)
+    {
+        var askedAtMs = time.MonotonicMs();
+        var quorum = await client.DescribeQuorumAsync();
+        if (FindVoter(quorum, other) is not { } voter)
+            return false;
+        if (_watch.Epoch != quorum.LeaderEpoch)
+            _watch = (quorum.LeaderEpoch, time.MonotonicMs());
+        var watchedMs = askedAtMs - _watch.SinceMs;
+        // The leader counts as having fetched just now. A new leader knows no fetch of the others yet, which proves nothing.
+        var silentMs =
+            voter.LastFetchTimestamp < 0 ? watchedMs : quorum.CurrentVoters.Max(one => one.LastFetchTimestamp) - voter.LastFetchTimestamp;
+        if (watchedMs - silentMs <= Timers.FetchTimeoutMs)
+            return silentMs > Timers.FetchTimeoutMs;
+        // A process that was confirmed meanwhile has sent those fetches itself.
+        if (other != self.Key || !identity.MayVote)
+            OnTwinFound(other);
+        return false;
     }
 
     private static DescribeQuorumResponse.ReplicaState? FindVoter(DescribeQuorumResponse.PartitionData quorum, ReplicaKey key) =>

@@ -42,6 +42,7 @@ public sealed class NodeServices
         var (runtime, config) = (node.Runtime, node.Config);
         (_config, Settings, ClusterId, Groups, Transactions) = (config, settings, clusterId, groups, transactions);
         (BrokerCalls, ControllerCalls) = (new(authorizer), new(authorizer));
+        quorum.AddTo(ControllerCalls);
         LocalController = quorum.LocalClient();
         Metadata = metadata;
         Authorizer = authorizer;

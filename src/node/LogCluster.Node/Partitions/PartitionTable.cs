@@ -82,6 +82,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// </summary>
     public Action<TopicPartition, Uuid>? DirectoryMissing { get; init; }
 
+    /// <summary>Called when the only replica has lost its last records, with their number and the next offset.</summary>
+    public Action<TopicPartition, long, long>? OffsetsSkipped { get; init; }
+
     private long WallClockMs => context.Time.WallClockMs();
 
     /// <summary>The partitions on this node, in order of topic and partition.</summary>
@@ -329,7 +332,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         var assigned = placed.DirectoryOf(context.Self);
         if (directories.OpenFailureOf(name) is { } reason)
         {
-            var isReplaced = TryReplace(name, placed, reason);
+            var isReplaced = TryReplace(name, topicId, placed, reason);
             if (!isReplaced)
             {
                 _unavailable[(topicId, name.Partition)] = true;
@@ -369,6 +372,14 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         );
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
+        // Other replicas restore lost records, and a restore or a standby fetches them again.
+        if (placed.Replicas.Length == 1 && !settings.IsHidden && settings.Standby == StandbyMode.None)
+        {
+            var skipped = log.SkipLostOffsets(placed.LeaderEpoch, WallClockMs);
+            if (skipped > 0)
+                OffsetsSkipped?.Invoke(name, skipped, log.LogEndOffset);
+        }
+
         var partition = new Partition(
             topicId,
             log,
@@ -418,10 +429,12 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>
     /// Marks a corrupt log as a stray so that it is recopied from the leader, and returns whether it did. An ISR member retains its log,
     /// because other replicas may rely on it. A log with an I/O error is also retained, because it may open at the next startup.
+    /// The log of a deleted topic with the same name is always replaced.
     /// </summary>
-    private bool TryReplace(TopicPartition name, PartitionImage placed, Exception reason)
+    private bool TryReplace(TopicPartition name, Uuid topicId, PartitionImage placed, Exception reason)
     {
-        if (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self))
+        var isFormer = reason is CorruptLogException { TopicId: { } known } && known != topicId && !PartitionMetadata.IsDamaged(known, topicId);
+        if (!isFormer && (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self)))
             return false;
         directories.MarkStray(name);
         return true;
@@ -500,6 +513,10 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     /// <summary>True for a replica of this node that is not served because its log or log directory could not be opened.</summary>
     public bool IsUnavailable(Uuid topicId, int partition) => _unavailable.ContainsKey((topicId, partition));
+
+    /// <summary>True for a replica that the metadata assigns to this node, whether or not it is served.</summary>
+    public bool IsAssigned(TopicPartition name) =>
+        _image.FindTopic(name.Topic)?.Partitions.GetValueOrDefault(name.Partition)?.Replicas.Contains(context.Self) == true;
 
     private void Remove(Partition partition) => TryChange(partition.TopicPartition, () =>
         {

@@ -26,6 +26,11 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     /// <summary>Called for each vote or fetch response, with the sender's address and the top-level error code.</summary>
     public Action<PeerAddress, ErrorCode>? Answered { get; set; }
 
+    /// <summary>
+    /// Returns whether this process may count toward a majority. If not, it fetches without its replica id, and ignores granted votes.
+    /// </summary>
+    public Func<bool> MayVote { get; set; } = () => true;
+
     /// <summary>True if the last request to this node got no response.</summary>
     public bool IsSilent(NodeId node) => _silent.ContainsKey(node);
 
@@ -46,7 +51,8 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
                     Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, (int)endpoint.Port)));
                     if (answer.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.InvalidVoterKey }] }])
                         OnWrongPeer(vote);
-                    return RaftWire.FromWire(answer.Body, vote);
+                    var response = RaftWire.FromWire(answer.Body, vote);
+                    return MayVote() ? response : response with { IsGranted = false };
                 }
 
             case BeginEpochRequest begin:
@@ -56,7 +62,8 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
                 using (var answer = await CallAsync(end, address, wire.ToWire(end)))
                     return RaftWire.FromWire(answer.Body, end);
             case RaftFetchRequest fetch:
-                using (var answer = await CallAsync(fetch, address, wire.ToWire(fetch, settings.FetchBytesMax)))
+                var sent = MayVote() ? fetch : fetch with { From = ReplicaKey.None };
+                using (var answer = await CallAsync(fetch, address, wire.ToWire(sent, settings.FetchBytesMax)))
                 {
                     Answered?.Invoke(address, answer.Body.ErrorCode);
                     Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, endpoint.Port)));
@@ -91,7 +98,8 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     {
         if (peers.AddressOf(leader) is not { } address)
             throw new IOException($"The address of controller {leader} is unknown.");
-        using var answer = await CallAsync((leader, true), address, wire.ToWire(epoch, snapshot, position, bytesMax));
+        var from = MayVote() ? wire.Self : ReplicaKey.None;
+        using var answer = await CallAsync((leader, true), address, wire.ToWire(from, epoch, snapshot, position, bytesMax));
         Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, (int)endpoint.Port)));
         return RaftWire.FromWire(answer.Body);
     }

@@ -337,11 +337,11 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
     }
 
     /// <summary>Builds the FetchSnapshot request for one snapshot chunk (KIP-630).</summary>
-    public FetchSnapshotRequest ToWire(LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax) =>
+    public FetchSnapshotRequest ToWire(ReplicaKey from, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax) =>
         new()
         {
             ClusterId = clusterId,
-            ReplicaId = self.Id.Value,
+            ReplicaId = from.Id.Value,
             MaxBytes = bytesMax,
             Topics =
             [
@@ -355,7 +355,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
                             CurrentLeaderEpoch = epoch.Value,
                             SnapshotId = new() { EndOffset = snapshot.Offset, Epoch = EpochToWire(snapshot) },
                             Position = position,
-                            ReplicaDirectoryId = self.DirectoryId,
+                            ReplicaDirectoryId = from.DirectoryId,
                         },
                     ],
                 },
@@ -398,11 +398,15 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
 /// <summary>The shared dependencies of the quorum API handlers: the local Raft replica, its wire format and the peer addresses.</summary>
 public sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers Peers)
 {
+    /// <summary>Returns whether the local replica must not receive vote requests now.</summary>
+    internal Func<bool> Abstains { get; init; } = () => false;
+
     /// <summary>
-    /// Passes a request to the local replica and returns its response without long polling; null if the replica has stopped.
+    /// Passes a request to the local replica and returns its response without long polling; null if the replica has stopped or abstains.
     /// </summary>
     public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
-        where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
+        where TResponse : RaftResponse =>
+        request is RaftVoteRequest && Abstains() ? null : (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
 
     /// <summary>The address of a leader on a listener, as a response lists it; empty without a leader or a known address.</summary>
     public List<Shared.QuorumEndpoint> EndpointsOf(NodeId leader, string listener)

@@ -8,6 +8,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage;
 using LogCluster.Storage.Directories;
 using Microsoft.Extensions.Logging;
 
@@ -151,6 +152,8 @@ public sealed class NodeReplication : IDisposable
     {
         if (partition.Log.UnknownOutcomes is { } unknown)
             partition.Faults.ReportDamage(unknown.DamagedOffset);
+        if (partition.Log.FindLostStart() is { } lostOffset)
+            partition.Faults.ReportDamage(lostOffset);
         _fetchers.OnRoleChanged(partition);
         if (partition.Log.Marks.RequiresRefetch)
             _recovery.OnRefetchChanged(partition);

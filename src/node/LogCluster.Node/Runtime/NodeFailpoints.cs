@@ -7,7 +7,7 @@ public sealed record NodeFailpoints
 {
     public static readonly NodeFailpoints None = new();
 
-    /// <summary>Refuses to run beside a live broker with the same id. Otherwise a cloned disk replaces its original.</summary>
+    /// <summary>Refuses to run beside a live node with the same id. Otherwise a cloned disk replaces its original.</summary>
     public bool DetectsClones { get; init; } = true;
 
     /// <summary>Fails the readiness probe during a network partition. Otherwise load balancers send clients to a fenced broker.</summary>

@@ -108,7 +108,7 @@ internal sealed class PartitionMetrics
                 Failed++;
             if (partition.Log.Marks.RequiresRefetch)
                 Refetching++;
-            if (partition.Log.RecoveryReport.DamagedFiles.Count > 0)
+            if (partition.Log.RecoveryReport.WasTruncated)
                 Truncated++;
             if (partition.Faults.Damage is { } damage && DamagedOffsets.Count < DamagedLogsMax)
                 DamagedOffsets.Add(new(damage.Offset, new("partition", partition.TopicPartition.ToString()), new("file", damage.File)));

@@ -138,7 +138,7 @@ internal sealed class FileDump(DumpOutput output, DumpOptions options)
         }
 
         using var rows = output.Rows(file, ["file", .. fields]);
-        foreach (var entry in entries)
+        foreach (var entry in entries.Where(entry => entry[0] != OffsetCheckpoint.ChecksumTopic))
             rows.Write([file.ShortName, .. entry.Select(Number)]);
     }
 

@@ -40,20 +40,10 @@ internal static class SmallFileCheck
         if (!File.Exists(path))
             return [];
         report.Files++;
-        // Kafka creates the file empty and writes it later.
-        var text = PosixDisk.Instance.TryReadText(path) ?? "";
-        if (text.Length == 0)
-            return [];
-        if (
-            CheckpointText.TryParse(text, 3) is not { } entries
-            || entries.Exists(entry => !CheckpointText.TryParseNumber(entry[1], out _) || !CheckpointText.TryParseNumber(entry[2], out _))
-        )
-        {
-            report.Add(path, "is not a valid checkpoint: its version, its count or a line is wrong");
-            return [];
-        }
-
-        return OffsetCheckpoint.Read(PosixDisk.Instance, path);
+        var offsets = OffsetCheckpoint.TryParse(PosixDisk.Instance.TryReadText(path) ?? "");
+        if (offsets is null)
+            report.Add(path, "is not a valid checkpoint: its version, its count, its checksum or a line is wrong");
+        return offsets ?? [];
     }
 
     /// <summary>Reads the leader epoch in quorum-state; null without the file.</summary>

@@ -120,6 +120,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             }
 
             WriteGaplessRange();
+            log.Files.Epochs.WriteIfStale();
             if (log.HasChanged)
                 log.Files.Checksums.Write(log.View.Segments, log.Producers.HasTransactions);
             log.ChangeOrFail(() => log.Files.Snapshots.WriteIfNewer(log.Producers, log.View.BaseOffset));

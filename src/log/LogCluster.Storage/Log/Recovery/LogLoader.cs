@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Producers;
 using LogCluster.Storage.Segments;
@@ -7,9 +6,10 @@ namespace LogCluster.Storage;
 
 /// <summary>
 /// Opens a partition directory. After a clean shutdown it reads names, sizes and the tail of the last segment. After a crash it also
-/// recovers the segments from the recovery point on: it checks every batch, truncates the log before the first one that is torn, damaged or
-/// out of order, removes all later segments, and rebuilds indexes, producer state and leader epochs. Below the recovery point it only
-/// checks the indexes, and rebuilds those that contradict themselves or the log. Used once, by one thread.
+/// recovers the segments from the recovery point on: it checks every batch, truncates the log before the first torn one, removes all later
+/// segments, and rebuilds indexes, producer state and leader epochs. It refuses to truncate at a batch that was corrupted after it had
+/// reached the disk. Below the recovery point it only checks the indexes, and rebuilds those that contradict themselves or the log. Used
+/// once, by one thread.
 /// </summary>
 internal sealed class LogLoader
 {
@@ -28,6 +28,10 @@ internal sealed class LogLoader
     private readonly GaplessRange _gapless;
     private readonly LeaderEpochHistory _epochs;
     private bool _epochsLost;
+
+    /// <summary>The start of the oldest stored leader epoch, which follows the log start offset; null if the log has no epochs.</summary>
+    private readonly long? _epochsStartOffset;
+    private readonly bool _haveEpochsChecksum;
     private readonly List<LogSegment> _unflushed = [];
     private readonly DamagedData _damaged;
 
@@ -49,7 +53,12 @@ internal sealed class LogLoader
         _snapshots = new ProducerSnapshotFiles(disk, directory, _files.SnapshotOffsets);
         _transactionIndexChecksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
         _gapless = new GaplessRange(disk, directory, _files.HasGaplessRange);
-        var epochs = LeaderEpochCheckpoint.Read(disk, directory);
+        var epochsText = disk.TryReadHint(Path.Combine(directory, LeaderEpochCheckpoint.FileName));
+        var epochs = epochsText is null ? null : LeaderEpochCheckpoint.TryParse(epochsText);
+        _epochsStartOffset = epochs is [var oldest, ..] ? oldest.StartOffset : null;
+        _haveEpochsChecksum = epochs is not null && LeaderEpochCheckpoint.HasChecksum(epochsText!);
+        if (options.IsLogStartOffsetLost && _haveEpochsChecksum && _epochsStartOffset is { } startOffset)
+            _options = options with { LogStartOffset = startOffset, HasLogStartOffset = options.MayBeTiered };
         _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []) { IsDurable = options.MayBeTiered };
         _epochsLost = epochs is null;
     }
@@ -60,12 +69,28 @@ internal sealed class LogLoader
     private LoadedLog Load()
     {
         var segments = _files.LogOffsets.Select(OpenSegment).ToList();
+        try
+        {
+            return Load(segments);
+        }
+        catch
+        {
+            segments.ForEach(segment => segment.Close());
+            throw;
+        }
+    }
+
+    private LoadedLog Load(List<LogSegment> segments)
+    {
+        _report.FlushedEndOffset = _options.RecoveryPoint;
         var logEndOffset = CheckSegments(segments);
         if (!_files.HasTransactionIndexChecksums && segments.Count > 0)
             logEndOffset = VerifyTransactionIndexes(segments, logEndOffset);
+        if (segments.Count > 0 && FindLostStart(segments[0].BaseOffset) is { } lostOffset)
+            ReplaceLostSegments(segments, lostOffset);
         var firstOffset = segments.Count > 0 ? segments[0].BaseOffset : 0;
-        // A crash may truncate the log below its start offset. After a clean shutdown that means a damaged checkpoint, which has no
-        // checksum.
+        // A crash may truncate the log below its start offset. After a clean shutdown that means a damaged checkpoint without a
+        // checksum, as Kafka writes it.
         var isStartDamaged = _options.WasCleanlyClosed && segments.Count > 0 && _options.LogStartOffset > logEndOffset;
         var logStartOffset = isStartDamaged ? firstOffset : Math.Max(_options.LogStartOffset, firstOffset);
         if (segments.Count == 0 || logEndOffset < logStartOffset)
@@ -102,6 +127,32 @@ internal sealed class LogLoader
             _epochs,
             _report
         );
+    }
+
+    /// <summary>
+    /// Returns the former log start offset if the segment files before the first one have vanished; otherwise null. Retention trims the
+    /// leader epochs after it has deleted segments. Older epochs therefore prove a loss, unless a crash or tiered storage explains them.
+    /// </summary>
+    private long? FindLostStart(long firstOffset)
+    {
+        if (_epochsStartOffset is not { } epochsStart || _options.IsRestorable || _options.IsOnlyCopy || !_gapless.Contains(firstOffset))
+            return null;
+        var isUnexplained = _files.HasOrphanedFirstIndex
+            ? !(_options.MayBeTiered && _options.HasLogStartOffset)
+            : _options.WasCleanlyClosed && _haveEpochsChecksum && !_options.MayBeTiered;
+        return isUnexplained && Math.Max(epochsStart, _options.LogStartOffset) is var start && start < firstOffset ? start : null;
+    }
+
+    /// <summary>
+    /// Creates an empty segment for lost records, which reads and repairs treat as corrupt. Otherwise the log start offset would advance,
+    /// and as the leader this replica would make its followers delete their copies.
+    /// </summary>
+    private void ReplaceLostSegments(List<LogSegment> segments, long startOffset)
+    {
+        segments.Insert(0, LogSegment.Create(_disk, _directory, startOffset, _config.Indexes, _options.WallClockMs));
+        segments[0].Seal();
+        _unflushed.Insert(0, segments[0]);
+        _report.HasLostFirstSegments = true;
     }
 
     /// <summary>
@@ -321,9 +372,9 @@ internal sealed class LogLoader
             RebuildSnapshot(segments, segment.BaseOffset);
         var knownAborts = mayTruncate ? [] : KnownAborts(segment);
         var hasIntactIndex = knownAborts.Length > 0 && _transactionIndexChecksums.MatchesOrIsUnknown(segment);
-        // The next startup may not recover this segment again, so its transaction index must stay on the disk.
-        if (!mayTruncate)
-            segment.Transactions.StartRebuild();
+        // The transaction index stays on the disk for now: a repair, or a startup that skips this segment, relies on it.
+        var hadTransactionIndex = segment.Transactions.Exists;
+        segment.Transactions.StartRebuild();
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
         var hasDamagedBatch = false;
@@ -343,6 +394,12 @@ internal sealed class LogLoader
         });
         var endOffset = scan.EndOffset;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && !MayHaveGapBefore(nextBase);
+        var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
+        var truncated = isDamaged && mayTruncate;
+        if (truncated)
+            RefuseUnlessTorn(segments, index, fileBytes, endOffset);
+        if (mayTruncate && hadTransactionIndex)
+            _disk.DeleteFile(segment.Transactions.Path);
         if (!mayTruncate && !hasIntactIndex && (isShort || segment.SizeBytes < fileBytes))
             OnMarkerMayBeLost(segment, endOffset);
         // Stored entries replace unreadable markers. Without them, aborted records would look committed.
@@ -353,8 +410,6 @@ internal sealed class LogLoader
         else
             segment.Transactions.FinishRebuild(knownAborts, keptAborts);
         _report.HeadersCorrected += scan.HeadersCorrected;
-        var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
-        var truncated = isDamaged && mayTruncate;
         if (truncated)
             Truncate(segment, fileBytes, endOffset);
         else if (isDamaged)
@@ -410,8 +465,10 @@ internal sealed class LogLoader
         }
     }
 
-    private void Truncate(LogSegment segment, int fileBytes, long endOffset)
+    /// <summary>Throws unless the log may be truncated after the valid batches of this segment, which end at the offset.</summary>
+    private void RefuseUnlessTorn(List<LogSegment> segments, int index, int fileBytes, long endOffset)
     {
+        var segment = segments[index];
         if (OldMessageSets.IsAt(segment.File, segment.SizeBytes))
             throw PartitionFiles.OldFormat(segment.Path);
         if (
@@ -425,6 +482,28 @@ internal sealed class LogLoader
             );
         }
 
+        if (_options.IsOnlyCopy || _options.IsRestorable)
+            return;
+        var sound = DamagedData.FindSoundBatch(segment, segment.SizeBytes, fileBytes, endOffset);
+        if (
+            endOffset >= _options.RecoveryPoint
+            && TornWrite.IsAt(segment.File, segment.SizeBytes, fileBytes, endOffset, sound, mayLackSectors: !_options.WasCleanlyClosed)
+        )
+            return;
+        var last = segments[^1];
+        var reached =
+            last == segment
+                ? DamagedData.FindEndOffset(segment, segment.SizeBytes, fileBytes, endOffset)
+                : DamagedData.FindEndOffset(last, 0, last.SizeBytes, last.BaseOffset);
+        throw new CorruptLogException(
+            segment.Path,
+            new OffsetAndEpoch(endOffset, _epochs.EpochAt(endOffset - 1)),
+            Math.Max(Math.Max(reached, endOffset + 1), _options.RecoveryPoint)
+        );
+    }
+
+    private void Truncate(LogSegment segment, int fileBytes, long endOffset)
+    {
         if (segment.SizeBytes < fileBytes && _damaged.SaveTail(segment, segment.SizeBytes, fileBytes, endOffset) is { } copy)
             _report.DamagedFiles = [.. _report.DamagedFiles, copy];
         _report.BytesTruncated += fileBytes - segment.SizeBytes;
@@ -433,8 +512,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>
-    /// Checks a batch's epoch against the leader epoch checkpoint, which has no checksum. A mismatch triggers a rebuild; otherwise a
-    /// follower could send its leader an epoch that never existed.
+    /// Checks a batch's epoch against the leader epoch checkpoint, which may be stale or lack a checksum. A mismatch triggers a rebuild;
+    /// otherwise a follower could send its leader an epoch that never existed.
     /// </summary>
     private void CheckEpoch(LeaderEpoch epoch, long baseOffset)
     {
@@ -511,83 +590,6 @@ internal sealed class LogLoader
         foreach (var extension in SegmentFile.Extensions)
             _disk.DeleteFile(segment.NameOf(extension).Path);
     }
-}
-
-/// <summary>The checkpointed offsets and other options for opening a log. The defaults are safe for any log, but slow.</summary>
-[StructLayout(LayoutKind.Auto)]
-public readonly record struct LogOpenOptions
-{
-    /// <summary>The log start offset from its checkpoint. The first segment may start below or above it.</summary>
-    public long LogStartOffset { get; init; }
-
-    /// <summary>True if the log start offset checkpoint has an entry for this log.</summary>
-    public bool HasLogStartOffset { get; init; }
-
-    /// <summary>
-    /// True if the log may start in the object store, before its first local segment. The topic settings arrive later; if they disable
-    /// tiering, the log start offset then moves to the first segment.
-    /// </summary>
-    public bool MayBeTiered { get; init; }
-
-    /// <summary>The offset below which the log was durable. Crash recovery starts at the segment that contains it.</summary>
-    public long RecoveryPoint { get; init; }
-
-    /// <summary>The checkpointed high watermark, which the log is known to have reached.</summary>
-    public long HighWatermark { get; init; }
-
-    /// <summary>
-    /// The offset from the cleaner's checkpoint. Below it the log was compacted, so segments may have lost their last batches. Null for a
-    /// log that this replica has never compacted; it may still be a copy of a compacted one.
-    /// </summary>
-    public long? CompactedOffset { get; init; }
-
-    /// <summary>The starting value for new compaction mark ids, which must be unique across all replicas and restarts.</summary>
-    public long MarkIdBase { get; init; }
-
-    /// <summary>Whether the last process closed the log, so that it needs no recovery.</summary>
-    public bool WasCleanlyClosed { get; init; }
-
-    /// <summary>
-    /// True if no other node has these records and none may be lost. Opening then truncates only a torn write from a crash. For any other
-    /// corruption, it throws <see cref="InvalidDataException"/> and changes nothing.
-    /// </summary>
-    public bool IsOnlyCopy { get; init; }
-
-    /// <summary>The current wall clock time, for expiring idle producers.</summary>
-    public long WallClockMs { get; init; }
-}
-
-/// <summary>The repairs made while opening a log. All counts are zero after a clean shutdown.</summary>
-public sealed record LogRecoveryReport
-{
-    public int SegmentsChecked { get; internal set; }
-
-    public int IndexesRebuilt { get; internal set; }
-
-    /// <summary>The number of producer snapshots rebuilt at segment boundaries.</summary>
-    public int SnapshotsRebuilt { get; internal set; }
-
-    /// <summary>The number of bytes truncated after the last valid batch.</summary>
-    public long BytesTruncated { get; internal set; }
-
-    /// <summary>
-    /// The number of segments removed after a corrupt batch. Empty ones are deleted; the others are listed in <see cref="DamagedFiles"/>.
-    /// </summary>
-    public int SegmentsDropped { get; internal set; }
-
-    /// <summary>The files in the partition directory that preserve truncated data containing valid batches.</summary>
-    public IReadOnlyList<string> DamagedFiles { get; internal set; } = [];
-
-    public bool LeaderEpochsRebuilt { get; internal set; }
-
-    /// <summary>The number of batches whose corrupt base offset or leader epoch was restored from the adjacent batches.</summary>
-    public int HeadersCorrected { get; internal set; }
-
-    /// <summary>The transactions whose outcome could not be recovered; null if there are none.</summary>
-    internal UnknownOutcomes? UnknownOutcomes { get; set; }
-
-    /// <summary>Whether opening the log changed any file.</summary>
-    internal bool HasChanges => SegmentsChecked + SegmentsDropped + IndexesRebuilt + SnapshotsRebuilt > 0 || LeaderEpochsRebuilt;
 }
 
 /// <summary>The components of a loaded log, whose ownership passes to <see cref="PartitionLog"/>.</summary>

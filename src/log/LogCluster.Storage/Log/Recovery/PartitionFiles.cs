@@ -33,6 +33,11 @@ internal sealed class PartitionFiles
 
     public bool HasTransactionIndex(long baseOffset) => Has(baseOffset, SegmentFile.TransactionIndex);
 
+    /// <summary>
+    /// Whether a segment before the first one has left its index but no <c>.log</c> file. Deleting a segment never leaves that state.
+    /// </summary>
+    public bool HasOrphanedFirstIndex { get; private init; }
+
     public bool HasCompactionMark => _names.Contains(CompactionMarkFile.FileName);
 
     public bool HasGaplessRange => _names.Contains(GaplessRange.FileName);
@@ -58,14 +63,18 @@ internal sealed class PartitionFiles
         var names = ListOwn(disk, directory);
         if (OldMessageSets.Find(disk, directory, names) is { } old)
             throw OldFormat(Path.Combine(directory, old));
-        if (!FinishSwaps(disk, directory, names) && !names.Any(IsLeftover))
-            return new PartitionFiles(names);
-        foreach (var name in ListOwn(disk, directory).Where(IsLeftover))
-            disk.DeleteFile(Path.Combine(directory, name));
-        var left = ListOwn(disk, directory).ToHashSet(StringComparer.Ordinal);
-        foreach (var orphan in left.Where(name => IsOrphan(left, name)))
-            disk.DeleteFile(Path.Combine(directory, orphan));
-        return new PartitionFiles(ListOwn(disk, directory));
+        var firstLog = names.Where(name => name.Contains(SegmentFile.Log, StringComparison.Ordinal)).Min(name => (long?)OffsetOf(name));
+        var hasOrphanedFirstIndex = Offsets(names, SegmentFile.OffsetIndex) is [var firstIndex, ..] && firstIndex < firstLog;
+        if (FinishSwaps(disk, directory, names) || names.Exists(IsLeftover))
+        {
+            // Orphans are deleted first. Without its .deleted file, an orphan would look like a lost segment after a crash.
+            var left = ListOwn(disk, directory).ToHashSet(StringComparer.Ordinal);
+            foreach (var name in left.Where(name => IsOrphan(left, name)).Concat(left.Where(IsLeftover)))
+                disk.DeleteFile(Path.Combine(directory, name));
+            names = ListOwn(disk, directory);
+        }
+
+        return new PartitionFiles(names) { HasOrphanedFirstIndex = hasOrphanedFirstIndex };
     }
 
     public static IOException OldFormat(string path) =>

@@ -91,21 +91,20 @@ internal static class RetentionPolicy
     /// </summary>
     public static long ConfirmedLastUseMs(LogView view, int index)
     {
-        var segment = view.Segments[index];
-        var known = view.LargestTimestampOf(index);
-        if (index == view.Segments.Length - 1 || segment.SizeBytes == 0 || known.TimestampMs < 0)
+        var (segment, sizeBytes, known) = (view.Segments[index], view.SizeOf(index), view.LargestTimestampOf(index));
+        if (sizeBytes == 0)
             return view.NewestMsOf(index);
         Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
-        var found = LogReader.FindBatch(segment, segment.SizeBytes, known.Offset, buffer);
+        var found = LogReader.FindBatch(segment, sizeBytes, known.Offset, buffer);
         var from = found is { Error: ErrorCode.None, IsBehindSegment: false } ? found.Position : 0;
-        var walker = new BatchWalker(segment.File, from, segment.SizeBytes, buffer);
-        if (walker.MoveNext() && walker.Current.MaxTimestampMs == known.TimestampMs)
-            return known.TimestampMs;
+        var walker = new BatchWalker(segment.File, from, sizeBytes, buffer);
+        // A confirmed entry covers only the batches up to its own, because the index may have lost its later entries.
+        if (!walker.MoveNext() || walker.Current.MaxTimestampMs != known.TimestampMs)
+            walker = new BatchWalker(segment.File, 0, sizeBytes, buffer);
         var largestMs = known.TimestampMs;
-        walker = new BatchWalker(segment.File, 0, segment.SizeBytes, buffer);
         while (walker.MoveNext())
             largestMs = Math.Max(largestMs, walker.Current.MaxTimestampMs);
-        return largestMs;
+        return largestMs >= 0 ? largestMs : segment.LastAppendMs;
     }
 
     public static long SizeBytes(LogView view, int from = 0)

@@ -1,0 +1,32 @@
+namespace LogCluster.Storage;
+
+/// <summary>Handles records whose files had vanished or been shortened when the log was opened.</summary>
+public static class LostRecords
+{
+    /// <summary>Returns the log start offset while the oldest segments are missing, until they are repaired; otherwise null.</summary>
+    public static long? FindLostStart(this PartitionLog log) =>
+        log.RecoveryReport.HasLostFirstSegments && log.View is { Segments: [{ SizeBytes: 0 }, _, ..] } view ? view.LogStartOffset : null;
+
+    /// <summary>
+    /// Fills the offsets of lost last records with an empty batch, so that consumers beyond the log end offset miss no new record. Use it
+    /// only if no other replica can restore them. Returns the number of offsets. Throws <see cref="IOException"/>.
+    /// </summary>
+    public static long SkipLostOffsets(this PartitionLog log, LeaderEpoch epoch, long wallClockMs)
+    {
+        var count = log.RecoveryReport.FlushedEndOffset - log.LogEndOffset;
+        if (count is <= 0 or > int.MaxValue)
+            return 0;
+        using var empty = new RecordBatchBuilder
+        {
+            BaseOffset = log.LogEndOffset,
+            LastOffset = log.RecoveryReport.FlushedEndOffset - 1,
+            LeaderEpoch = epoch,
+            MaxTimestampMs = -1,
+        };
+        if (log.AppendAsFollower(empty.Build(), wallClockMs) is { Succeeded: false, Error: var error })
+            throw new IOException($"The lost offsets of {log.Partition} could not be skipped: {error}");
+        log.Flush();
+        log.RecoveryReport.HasSkippedOffsets = true;
+        return count;
+    }
+}
