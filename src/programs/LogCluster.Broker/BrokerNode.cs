@@ -270,7 +270,15 @@ public sealed class BrokerNode(
 
         var identity = Identify(settings, storage);
         var metadata = CreateMetadataCache(settings, identity, replicas);
-        var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, duplicates, Probe.ControllerHost);
+        var quorum = _quorum = MetadataQuorum.Open(
+            runtime,
+            settings,
+            config,
+            storage.Directories,
+            metadata,
+            duplicates,
+            Probe.ControllerHost
+        );
         _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
 
         var clusterId = storage.Meta.ClusterId;

@@ -48,7 +48,13 @@ public sealed class InternalRpcTests
             {
                 var count = meters.Read("logcluster.request.duration", row.Name);
                 var client = new TestRpc(
-                    row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog or RpcId.StoreAccessKey or RpcId.AlterStandby or RpcId.IdentifyController or RpcId.FindVoterProcess
+                    row.Id
+                        is RpcId.RestoreMetadata
+                            or RpcId.AlterAmqpCatalog
+                            or RpcId.StoreAccessKey
+                            or RpcId.AlterStandby
+                            or RpcId.IdentifyController
+                            or RpcId.FindVoterProcess
                         ? controller
                         : broker
                 );

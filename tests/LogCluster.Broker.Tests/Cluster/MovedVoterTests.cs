@@ -36,7 +36,8 @@ public sealed class MovedVoterTests : IDisposable
     public void A_voter_that_no_other_can_reach_logs_a_warning()
     {
         _cluster.Stop(3);
-        _cluster.World.Links.Firewall = (_, to) => to.Port == ClusterNodes.ControllerPort && to.Host == "node3" ? FirewallAction.Reject : FirewallAction.Accept;
+        _cluster.World.Links.Firewall = (_, to) =>
+            to.Port == ClusterNodes.ControllerPort && to.Host == "node3" ? FirewallAction.Reject : FirewallAction.Accept;
         _cluster.Start(3);
         _cluster.World.RunFor(TimeSpan.FromSeconds(40));
         Assert.Equal(3, Assert.Single(_cluster.Log, entry => entry.EventId == EventIds.VoterUnconfirmed).Node);

@@ -54,8 +54,8 @@ public sealed class TroubledHostTests : IDisposable
             "strace",
             ["-f", "-o", trace, "-e", $"trace={known}", "-e", $"inject={known}:error=EINTR:when=1+2", "-p", $"{node.ProcessId}"]
         ).TryAsync();
-        await Wait.UntilAsync(
-            () => !File.ReadAllText($"/proc/{node.ProcessId}/status").Contains("TracerPid:\t0\n", StringComparison.Ordinal)
+        await Wait.UntilAsync(() =>
+            !File.ReadAllText($"/proc/{node.ProcessId}/status").Contains("TracerPid:\t0\n", StringComparison.Ordinal)
         );
 
         await ServeAndStopAsync(node);

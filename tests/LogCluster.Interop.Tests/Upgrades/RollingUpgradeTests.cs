@@ -15,8 +15,8 @@ namespace LogCluster.Interop.Upgrades;
 [Trait("Category", "Long")]
 public sealed class RollingUpgradeTests(ITestOutputHelper output)
 {
-    /// <summary>Release 0.11.0, the oldest that can be upgraded.</summary>
-    private const string OldestCommit = "ae036795";
+    /// <summary>Release 0.12.0, the oldest that supports a rolling upgrade.</summary>
+    private const string OldestCommit = "d4321a8b";
 
     private const string Backlog = "backlog";
     private const int BacklogStep = 100;

@@ -23,7 +23,8 @@ public sealed class CloneScenario
     private readonly bool _hasBug;
     private readonly bool _hasStaticVoters;
 
-    private CloneScenario(SimulatedWorld world, bool hasBug) => (_world, _hasBug, _hasStaticVoters) = (world, hasBug, world.Random.Next(2) == 0);
+    private CloneScenario(SimulatedWorld world, bool hasBug) =>
+        (_world, _hasBug, _hasStaticVoters) = (world, hasBug, world.Random.Next(2) == 0);
 
     private enum CloneStart
     {
@@ -61,7 +62,11 @@ public sealed class CloneScenario
         if (start != CloneStart.DuringPartition)
             Launch(start == CloneStart.WhileOriginalIsDown ? original : clone);
 
-        SimulatedBroker[][] sides = [[original, others[0]], [clone, others[1]]];
+        SimulatedBroker[][] sides =
+        [
+            [original, others[0]],
+            [clone, others[1]],
+        ];
         foreach (var (one, other) in sides[0].SelectMany(one => sides[1].Select(other => (one.Machine.Name, other.Machine.Name))))
         {
             _world.Links.Block(one, other);
@@ -90,7 +95,9 @@ public sealed class CloneScenario
 
     private SimulatedBroker Controller(int id, string host)
     {
-        var addresses = Enumerable.Range(1, VoterCount).Select(voter => (Id: voter, Text: $"{ClusterNodes.NameOf(voter)}:{ClusterNodes.ControllerPort}"));
+        var addresses = Enumerable
+            .Range(1, VoterCount)
+            .Select(voter => (Id: voter, Text: $"{ClusterNodes.NameOf(voter)}:{ClusterNodes.ControllerPort}"));
         (string, string)[] quorum = _hasStaticVoters
             ? [("controller.quorum.voters", string.Join(',', addresses.Select(voter => $"{voter.Id}@{voter.Text}")))]
             :

@@ -26,12 +26,16 @@ public static class DamageBugList
     public static IEnumerable<string> Names => All.Keys;
 
     internal static StorageBug? Find(string? name) =>
-        name is null ? null : new ChangedFiles(All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no bug {name}.", nameof(name)));
+        name is null
+            ? null
+            : new ChangedFiles(All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no bug {name}.", nameof(name)));
 
     /// <summary>Writes a checkpoint again as Kafka would, without its checksum.</summary>
     private static void Rewrite(SimulatedDisk disk, string path, int fieldCount)
     {
-        var entries = CheckpointText.TryParse(disk.TryReadText(path)!, fieldCount)!.Where(entry => entry[0] != OffsetCheckpoint.ChecksumTopic);
+        var entries = CheckpointText
+            .TryParse(disk.TryReadText(path)!, fieldCount)!
+            .Where(entry => entry[0] != OffsetCheckpoint.ChecksumTopic);
         disk.ReplaceText(path, CheckpointText.Format([.. entries.Select(entry => string.Join(' ', entry))]));
     }
 

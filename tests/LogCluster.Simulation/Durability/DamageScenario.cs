@@ -74,7 +74,11 @@ public sealed class DamageScenario
         Victim.WasDamaged = true;
         _world.RunUntil(Victim.Launch(), WaitMax, "the restart");
         _world.RunFor(Settling);
-        _world.RunUntil(_client.Run(() => SendAsync(new ElectLeadersRequest { TopicPartitions = null, TimeoutMs = 10_000 }, 2)), WaitMax, "the election");
+        _world.RunUntil(
+            _client.Run(() => SendAsync(new ElectLeadersRequest { TopicPartitions = null, TimeoutMs = 10_000 }, 2)),
+            WaitMax,
+            "the election"
+        );
         _world.RunFor(Settling);
 
         if (_brokers.Count > 1 && Victim.Replicas is not [{ IsLeader: true, Faults.Damage: null }])

@@ -86,7 +86,9 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
     private IEnumerable<DescribedLog> CorruptLogsOf(LogDirectory directory, DescribeLogDirsRequest request) =>
         from log in directory.FindCorruptLogs()
         where partitionTable.IsAssigned(log.Partition)
-        where request.Topics?.Exists(topic => topic.Topic == log.Partition.Topic && topic.Partitions.Contains(log.Partition.Partition)) != false
+        where
+            request.Topics?.Exists(topic => topic.Topic == log.Partition.Topic && topic.Partitions.Contains(log.Partition.Partition))
+            != false
         select new DescribedLog(
             directory,
             log.Partition.Topic,

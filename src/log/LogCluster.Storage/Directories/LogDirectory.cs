@@ -222,7 +222,10 @@ public sealed class LogDirectory : IDisposable
     public IReadOnlyList<(TopicPartition Partition, CorruptLogException Damage)> FindCorruptLogs()
     {
         lock (_logs.Sync)
-            return [.. _logs.Unopened.Where(log => log.Value is CorruptLogException).Select(log => (log.Key, (CorruptLogException)log.Value))];
+            return
+            [
+                .. _logs.Unopened.Where(log => log.Value is CorruptLogException).Select(log => (log.Key, (CorruptLogException)log.Value)),
+            ];
     }
 
     /// <summary>

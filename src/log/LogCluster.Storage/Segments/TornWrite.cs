@@ -49,7 +49,11 @@ internal static class TornWrite
 
     /// <summary>Checks only a batch header's part of its first sector, because a later write may have filled the rest.</summary>
     private static bool StartsWithLostSector(IDiskFile file, int position, int fileBytes) =>
-        HasLostSector(file, position, Math.Min(fileBytes, position + Math.Min(BytesLeftInSector(position), RecordBatchLayout.HeaderSizeBytes)));
+        HasLostSector(
+            file,
+            position,
+            Math.Min(fileBytes, position + Math.Min(BytesLeftInSector(position), RecordBatchLayout.HeaderSizeBytes))
+        );
 
     /// <summary>Returns whether any sector's part of a byte range contains only zeros.</summary>
     private static bool HasLostSector(IDiskFile file, int from, int to)

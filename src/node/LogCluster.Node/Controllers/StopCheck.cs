@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;

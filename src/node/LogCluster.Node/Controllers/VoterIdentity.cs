@@ -52,7 +52,10 @@ internal sealed partial class VoterIdentity(
     /// The voter set entry whose address reaches this process; null if there is none. A sole voter requires no confirmation, and a
     /// controller that is not a voter yet will join with its own address.
     /// </summary>
-    private volatile Voter? _confirmed = !raft.Voters.Contains(self.Key) ? self : raft.Voters.Count == 1 ? raft.Voters.Find(self.Key.Id) : null;
+    private volatile Voter? _confirmed =
+        !raft.Voters.Contains(self.Key) ? self
+        : raft.Voters.Count == 1 ? raft.Voters.Find(self.Key.Id)
+        : null;
     private volatile bool _isMoving;
     private int _hasWarned;
 
@@ -140,7 +143,11 @@ internal sealed partial class VoterIdentity(
         (await CallAsync(voter, RpcCalls.IdentifyController, new()))?.Response ?? new();
 
     /// <summary>Sends a call on a new connection, because an old one may lead to a former address. Null without a response.</summary>
-    private async Task<RpcResult<TResponse>?> CallAsync<TRequest, TResponse>(NodeId voter, RpcCall<TRequest, TResponse> call, TRequest request)
+    private async Task<RpcResult<TResponse>?> CallAsync<TRequest, TResponse>(
+        NodeId voter,
+        RpcCall<TRequest, TResponse> call,
+        TRequest request
+    )
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
     {

@@ -433,7 +433,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// </summary>
     private bool TryReplace(TopicPartition name, Uuid topicId, PartitionImage placed, Exception reason)
     {
-        var isFormer = reason is CorruptLogException { TopicId: { } known } && known != topicId && !PartitionMetadata.IsDamaged(known, topicId);
+        var isFormer =
+            reason is CorruptLogException { TopicId: { } known } && known != topicId && !PartitionMetadata.IsDamaged(known, topicId);
         if (!isFormer && (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self)))
             return false;
         directories.MarkStray(name);

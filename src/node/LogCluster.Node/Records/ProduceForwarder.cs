@@ -135,15 +135,16 @@ public sealed class ProduceForwarder(NodeId self, RecordContext node, NodeReplic
             TimeoutMs = waitMs,
             TopicData =
             [
-                .. from copy in batches
-                group new ProduceRequest.PartitionProduceData { Index = copy.Batch.Partition, Records = new(copy.Records) } by copy.Batch
-                    .Topic
-                    .Name into topic
-                select new ProduceRequest.TopicProduceData { Name = topic.Key, PartitionData = [.. topic] },
+                .. batches
+                    .GroupBy(copy => copy.Batch.Topic.Name, StringComparer.Ordinal)
+                    .Select(topic => new ProduceRequest.TopicProduceData { Name = topic.Key, PartitionData = [.. topic.Select(DataOf)] }),
             ],
             OnBehalfOf = $"{call.Caller}",
             IsForwarded = true,
         };
+
+    private static ProduceRequest.PartitionProduceData DataOf(CopiedBatch copy) =>
+        new() { Index = copy.Batch.Partition, Records = new(copy.Records) };
 
     /// <summary>Sets the results of the batches that one leader has received. Returns those that require a retry.</summary>
     private async Task<List<CopiedBatch>> ReceiveAsync(List<RoutedCopy> sent, Task<BrokerResponse<ProduceResponse>> pending)

@@ -77,9 +77,8 @@ internal static class SettingChecks
         );
 
     private static IEnumerable<Finding> FindDiffering(List<(int Broker, Setting Setting)> settings) =>
-        from one in settings
-        where Array.Exists(TopicDefaults, prefix => one.Setting.Name.StartsWith(prefix, StringComparison.Ordinal))
-        group one by one.Setting.Name into key
+        from key in settings.GroupBy(one => one.Setting.Name, StringComparer.Ordinal)
+        where Array.Exists(TopicDefaults, prefix => key.Key.StartsWith(prefix, StringComparison.Ordinal))
         let values = key.GroupBy(one => one.Setting.Value, one => one.Broker, StringComparer.Ordinal).ToList()
         where values.Count > 1
         select new Finding.TopicDefaultDiffers(key.Key, [.. values.Select(value => (value.Key, (IReadOnlyList<int>)[.. value]))]);
