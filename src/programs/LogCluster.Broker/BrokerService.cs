@@ -214,13 +214,15 @@ internal sealed class BrokerService : IDisposable
     /// <summary>Forwards the last requests of kafkajs producers, which may not retry them; see <see cref="ProduceForwarder"/>.</summary>
     private async Task DrainProducersAsync()
     {
-        try
+        var drained = new AsyncSignal(_runtime.Time);
+        _ = DrainAsync();
+        // A client that does not close its connection must not delay the shutdown further.
+        await drained.DelayAsync(DrainMax);
+
+        async Task DrainAsync()
         {
-            await _server.DrainAsync(connection => connection.ProtocolState is ForwardingLane).WaitAsync(DrainMax, _runtime.Time);
-        }
-        catch (TimeoutException)
-        {
-            // A client that does not close its connection must not delay the shutdown further.
+            await _server.DrainAsync(connection => connection.ProtocolState is ForwardingLane);
+            drained.Close();
         }
     }
 

@@ -5,7 +5,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.Rules;
 using LogCluster.Simulation.Net;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 

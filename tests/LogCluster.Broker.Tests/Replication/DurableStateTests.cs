@@ -8,7 +8,7 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Nodes with flush.policy=async flush internal state before its acknowledgement only if a durable topic may depend on it.</summary>
+/// <summary>Nodes with flush.policy=async flush internal state before acknowledging only if a durable topic may depend on it.</summary>
 public sealed class DurableStateTests : IDisposable
 {
     private readonly MessageBroker _node = new(("log.flush.policy", "async"), ("errors.deadletterqueue.auto.create.topics.enable", "true"));

@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Tests.Transactions;
 
 /// <summary>
 /// Transactions under power failures, on nodes with flush.policy=async and one durable topic (decision 0015). A power failure here
-/// truncates chosen coordinator logs to their last flush and preserves the others entirely, as the failure of some nodes of a cluster would.
+/// truncates chosen coordinator logs to their last flush and preserves the others, as the failure of some nodes of a cluster would.
 /// </summary>
 public sealed class OffsetFlushTests : IDisposable
 {

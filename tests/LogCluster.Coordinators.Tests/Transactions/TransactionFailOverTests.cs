@@ -67,7 +67,7 @@ public sealed class TransactionFailOverTests
         Assert.Equal((false, 0), (end.IsCompleted, _transactions.Sent.Count));
         _transactions.Log.Commit(_transactions.Log.LogEndOffset);
         _transactions.Pass(0);
-        Assert.Equal((ErrorCode.None, 1), (Result(end).ErrorCode, _transactions.Sent.Count));
+        Assert.Equal((ErrorCode.None, 1), (Result(end).Response.ErrorCode, _transactions.Sent.Count));
     }
 
     /// <summary>A producer of an old version keeps its epoch, so a second marker could end its next transaction.</summary>

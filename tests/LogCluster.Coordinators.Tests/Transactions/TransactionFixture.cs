@@ -120,18 +120,17 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
         Result(BeginEnd(producer, isCommit, hasOwnEpoch));
 
     public Task<EndTxnResponse> BeginEnd(TransactionalProducer producer, bool isCommit = true, bool hasOwnEpoch = true) =>
-        Begin(coordinator =>
-            coordinator.EndAsync(
-                new EndTxnRequest
-                {
-                    TransactionalId = producer.TransactionalId,
-                    ProducerId = producer.ProducerId,
-                    ProducerEpoch = producer.ProducerEpoch,
-                    Committed = isCommit,
-                },
-                hasOwnEpoch
-            )
-        );
+        Begin(async coordinator =>
+        {
+            var request = new EndTxnRequest
+            {
+                TransactionalId = producer.TransactionalId,
+                ProducerId = producer.ProducerId,
+                ProducerEpoch = producer.ProducerEpoch,
+                Committed = isCommit,
+            };
+            return (await coordinator.EndAsync(request, hasOwnEpoch)).Response;
+        });
 
     /// <summary>Reports markers as the sender does.</summary>
     public ErrorCode Mark(PendingMarkers pending, params int[] partitions) =>

@@ -100,6 +100,8 @@ public sealed class TurnLimitTests
 
         public ValueTask<int> SendAsync(SafeFileHandle file, long position, int length) => new(Count(length));
 
+        public void EndSending() { }
+
         public void Dispose() { }
 
         private int Count(int bytes)

@@ -1,5 +1,4 @@
 using System.Text;
-using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Records;

@@ -300,7 +300,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                         Workload.World.Now
                     );
                     History.AcknowledgedRecords += commits ? transaction.ElementCount : 0;
-                    if (Workload.World.Now - sentAt < MarkerWaitMin && Cluster.Ids.Count() == 1)
+                    if (Workload.World.Now - sentAt < MarkerWaitMin && Cluster.Ids.Count == 1)
                         await CheckVisibleAsync(transaction);
                     if (_hasOwnEpoch)
                         Become(ended.ProducerId, ended.ProducerEpoch);

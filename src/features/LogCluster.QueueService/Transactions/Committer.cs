@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Links;
 using LogCluster.Protocol.Amqp;

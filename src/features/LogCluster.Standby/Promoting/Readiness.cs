@@ -1,4 +1,3 @@
-using LogCluster.Metadata.Configuration;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Runtime;
 

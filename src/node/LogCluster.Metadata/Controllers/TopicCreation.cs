@@ -144,7 +144,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         return target > factor ? target : (short)0;
     }
 
-    /// <summary>Returns the default replication factor for a topic, whatever the cluster size; 0 if the client chose the replicas.</summary>
+    /// <summary>Returns a topic's default replication factor, whatever the cluster size; 0 if the client chose the replicas.</summary>
     private short DefaultFactorOf(CreateTopicsRequest.CreatableTopic topic) =>
         topic is { ReplicationFactor: -1, Assignments: [] }
             ? short.CreateSaturating(_defaults.Config.DefaultReplicationFactor)

@@ -184,7 +184,7 @@ internal sealed partial class VoterMembership(
         await UpdateAsync();
     }
 
-    /// <summary>Returns whether a voter with this node's id has been silent for a fetch timeout. Terminates this node if it fetches.</summary>
+    /// <summary>Returns whether a voter with this node's id is silent for a fetch timeout. Terminates this node if it fetches.</summary>
     private async Task<bool> IsGoneAsync(ReplicaKey other)
     {
         var askedAtMs = time.MonotonicMs();

@@ -55,7 +55,7 @@ internal static class SettingChecks
         return (found.Count == 0 ? null : new Finding.SettingsCompared(), found);
     }
 
-    /// <summary>The synonyms of a setting are in order of precedence, and may include other keys, such as those with another unit.</summary>
+    /// <summary>A setting's synonyms are in order of precedence, and may include other keys, such as those with another unit.</summary>
     private static IEnumerable<Finding> FindOverridden(List<(int Broker, Setting Setting)> settings) =>
         from one in settings
         where one.Setting is { IsSensitive: false, Synonyms: [{ Source: DynamicBrokerSource or DynamicClusterSource }, ..] }

@@ -10,8 +10,8 @@ namespace LogCluster.Storage;
 public sealed class CorruptLogException(string file, OffsetAndEpoch intactEnd, long endOffset)
     : Exception(
         $"{file} is corrupt at offset {intactEnd.Offset}, and truncating it would discard the records up to offset {endOffset - 1}. "
-            + "If another replica leads, this replica is copied from it. Otherwise stop the node, and restore the file from a backup or run "
-            + $"\"logctl log repair {Path.GetDirectoryName(Path.GetDirectoryName(file))}\"."
+            + "If another replica leads, this replica is copied from it. Otherwise stop the node, and restore the file from a backup or "
+            + $"run \"logctl log repair {Path.GetDirectoryName(Path.GetDirectoryName(file))}\"."
     )
 {
     public string File => file;
