@@ -390,9 +390,9 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.CheckpointCorrupt,
         Level = LogLevel.Warning,
-        Message = "Ignored the corrupt checkpoint {File}, and derived its offsets from the logs. Check the disk"
+        Message = "Ignored the corrupt checkpoint {Files}, and derived its offsets from the logs. Check the disk"
     )]
-    private partial void LogCheckpointCorrupt(string file);
+    private partial void LogCheckpointCorrupt(string files);
 
     [LoggerMessage(
         EventId = EventIds.RecoveryTruncated,

@@ -59,7 +59,7 @@ public sealed class CrashedReplicaTests
         Assert.Empty(_fixture.Controller.UncleanElectionsSince(0));
     }
 
-    /// <summary>All nodes die together, so the controller fences nobody before the last in-sync replica registers again.</summary>
+    /// <summary>All nodes die together, so the controller fences no broker before the last in-sync replica registers again.</summary>
     [Theory]
     [MemberData(nameof(WithAndWithoutElr))]
     public void After_a_crash_of_all_replicas_the_longest_log_leads(bool hasElr)

@@ -64,7 +64,7 @@ public sealed record MetadataImage
     /// <summary>Returns whether every node runs this release or a later one. Kafka may return to a finalized cluster.</summary>
     public bool RunsOnly(ReleaseLevel release) => IsFinalizedAt(release) && !HasKafkaNode;
 
-    /// <summary>Who chose the cluster-wide <c>min.insync.replicas</c> in <see cref="Configs"/>.</summary>
+    /// <summary>The origin of the cluster-wide <c>min.insync.replicas</c> in <see cref="Configs"/>.</summary>
     public MinInSyncOrigin MinInSyncOrigin { get; init; }
 
     /// <summary>The first producer id that no broker has received yet (KIP-730).</summary>

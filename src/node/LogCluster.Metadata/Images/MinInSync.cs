@@ -58,7 +58,7 @@ public readonly struct MinInSync
         configs.Effective(Key).Source is ConfigSource.Default or ConfigSource.DynamicDefaultBroker && FollowsReplicationFactor(image);
 }
 
-/// <summary>Who chose the stored cluster-wide <c>min.insync.replicas</c>. The numeric values are stored in the metadata log.</summary>
+/// <summary>The origin of the stored cluster-wide <c>min.insync.replicas</c>. The numeric values are stored in the metadata log.</summary>
 public enum MinInSyncOrigin : sbyte
 {
     /// <summary>An operator, or software that stores no origin. The controller never changes such a value.</summary>
@@ -68,7 +68,7 @@ public enum MinInSyncOrigin : sbyte
     Controller = 1,
 
     /// <summary>
-    /// Nobody has configured a value, so each partition uses <see cref="MinInSync.DefaultFor"/>. The stored value is for Apache Kafka: the
+    /// No value is configured, so each partition uses <see cref="MinInSync.DefaultFor"/>. The stored value is for Apache Kafka: the
     /// registration of a Kafka node turns this origin into <see cref="Controller"/>.
     /// </summary>
     ReplicationFactor = 2,

@@ -134,7 +134,7 @@ internal sealed partial class VoterIdentity(
         }
         else if (runtime.Time.GetElapsedTime(_startedAt) > WarningDelay && Interlocked.Exchange(ref _hasWarned, 1) == 0)
         {
-            LogUnconfirmed(logger, voter, string.Join(", ", entry.Endpoints));
+            LogVoterUnconfirmed(logger, voter, string.Join(", ", entry.Endpoints));
         }
     }
 
@@ -168,8 +168,8 @@ internal sealed partial class VoterIdentity(
     [LoggerMessage(
         EventId = EventIds.VoterUnconfirmed,
         Level = LogLevel.Warning,
-        Message = "This controller does not vote, because controller {Node} cannot reach it at {Address}. Check the DNS record and the "
+        Message = "This controller does not vote, because controller {Node} cannot reach it at {Endpoint}. Check the DNS record and the "
             + "firewall. If this machine is a clone, give it a unique node.id and empty log directories"
     )]
-    private static partial void LogUnconfirmed(ILogger logger, NodeId node, string address);
+    private static partial void LogVoterUnconfirmed(ILogger logger, NodeId node, string endpoint);
 }
