@@ -79,13 +79,14 @@ public sealed class ClusterController : IStateMachine
         _elections.OnLeading(timers);
         _mutations = new MutationQuotas(() => (_state.Image, _state.Defaults.Config, timers.ElapsedMs));
         DelegationTokens.ScheduleRemoval(_state, timers);
-        ScheduleDefaults(timers);
+        // At once, because a changed configuration file must apply before clients write.
+        ScheduleDefaults(timers, delayMs: 0);
         return Bootstrap();
     }
 
-    private void ScheduleDefaults(HostTimers timers) => timers.Schedule(DefaultsIntervalMs, () =>
+    private void ScheduleDefaults(HostTimers timers, int delayMs) => timers.Schedule(delayMs, () =>
         {
-            ScheduleDefaults(timers);
+            ScheduleDefaults(timers, DefaultsIntervalMs);
             // Growth decides on the current minimum, so it waits for the next pass if that changes.
             var records = StoredMinInSync.Update(_state) is [_, ..] update ? update : new ReplicaGrowth(_state).Decide();
             return new MetadataDecision<NoReply>(default, records);
