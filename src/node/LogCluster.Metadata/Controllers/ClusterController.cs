@@ -84,7 +84,7 @@ public sealed class ClusterController : IStateMachine
         return Bootstrap();
     }
 
-    private void ScheduleDefaults(HostTimers timers, int delayMs) => timers.Schedule(delayMs, () =>
+    private void ScheduleDefaults(HostTimers timers, long delayMs) => timers.Schedule(delayMs, () =>
         {
             ScheduleDefaults(timers, DefaultsIntervalMs);
             // Growth decides on the current minimum, so it waits for the next pass if that changes.
