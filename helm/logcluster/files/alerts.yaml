@@ -254,8 +254,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has suspended time-based retention, because other nodes do not confirm its clock"
-          description: "Synchronize the clocks with NTP, or start the other nodes. Until then, the disks of this broker keep filling."
+          summary: "{{ $labels.instance }} does not trust its clock, because it has jumped or other nodes do not confirm it"
+          description: "Retention is suspended or late. Synchronize the clocks with NTP, start the other nodes, or accept the new time."
           command: "logctl health"
 
       - alert: LogClusterListenerCertificateExpiring

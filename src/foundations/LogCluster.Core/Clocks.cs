@@ -17,19 +17,23 @@ public static class Clocks
 }
 
 /// <summary>Detects wall-clock jumps, so that the caller can recalculate values derived from the time of day. Not thread-safe.</summary>
-public sealed class WallClockWatch(TimeProvider time)
+/// <param name="readMs">Reads the clock to watch, in Unix milliseconds.</param>
+public sealed class WallClockWatch(TimeProvider time, Func<long> readMs)
 {
     /// <summary>
     /// The smallest clock shift that counts as a jump. Smaller shifts are noise, because the two clocks cannot be read simultaneously.
     /// </summary>
     private const long StepMsMin = 1_000;
 
-    private long _differenceMs = time.WallClockMs() - time.MonotonicMs();
+    private long _differenceMs = readMs() - time.MonotonicMs();
+
+    public WallClockWatch(TimeProvider time)
+        : this(time, time.WallClockMs) { }
 
     /// <summary>Returns whether the wall clock has jumped since the last reported jump, or since this watch was created.</summary>
     public bool TakeStep()
     {
-        var differenceMs = time.WallClockMs() - time.MonotonicMs();
+        var differenceMs = readMs() - time.MonotonicMs();
         if (Math.Abs(differenceMs - _differenceMs) < StepMsMin)
             return false;
         _differenceMs = differenceMs;

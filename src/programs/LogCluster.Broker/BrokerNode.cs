@@ -308,8 +308,6 @@ public sealed class BrokerNode(
         if (settings.IsBroker)
         {
             _service = new BrokerService(runtime, identity, duplicates, config, replicas, quorum, services, apis, _metrics);
-            if (Probe.TrustsOwnClock)
-                runtime.Clock.IsAlone = () => true;
             await _service.StartAsync(settings, Limits, Fail, stop);
         }
 
@@ -399,6 +397,7 @@ public sealed class BrokerNode(
         {
             Version = Version,
             Failpoints = Probe.Node,
+            Clock = new(time) { TrustsAnyTime = config.ClockTrusted },
             Process = Limits,
             CountOpenFiles = CountOpenFiles,
             Limits = new(Log, _metrics?.Quotas.Refusals),

@@ -9,9 +9,11 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
+using LogCluster.Node.Partitions;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Broker;
 
@@ -36,6 +38,7 @@ internal sealed class BrokerService : IDisposable
     private readonly BrokerLifecycle _lifecycle;
     private readonly IsolationCheck _isolation;
     private readonly ClockMonitor _clock;
+    private readonly AppendTimeTransfers _appendTimes;
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
     private readonly LeaderRouter _forwardingRouter;
@@ -79,6 +82,8 @@ internal sealed class BrokerService : IDisposable
         _clock = new(_self, quorum, replicas.Replication, new(runtime.Disk, replicas.Partitions.Directories.Metadata.Path), runtime);
         _clock.Load();
         runtime.Clock.IsAlone = _clock.IsAlone;
+        _appendTimes = new(_self, replicas.Partitions, replicas.Replication, runtime);
+        services.BrokerCalls.Add(RpcCalls.DescribeAppendTimes, _appendTimes.Describe);
         var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
         // Older releases accept this prefix as a node's client id.
         _forwardingRouter = new(_self, "broker", ProduceForwarder.RequestTimeout, replicas.Replication, runtime);
@@ -134,9 +139,11 @@ internal sealed class BrokerService : IDisposable
         await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
         _replicas.Parts.CheckMetadata();
         _replicas.SetStraysAside();
-        // No other node can join a controller without a listener.
-        if (!settings.IsController || settings.ControllerListeners.Count > 0)
-            _ = _runtime.Loops.RunAsync("clock monitor", _clock.RunAsync);
+        _ = _runtime.Loops.RunAsync("clock monitor", _clock.RunAsync);
+        _replicas.Partitions.Opened = _appendTimes.Request;
+        foreach (var partition in _replicas.Partitions.All)
+            _appendTimes.Request(partition);
+        _ = _runtime.Loops.RunAsync("append times", _appendTimes.RunAsync);
         _server.Limits = _server.Limits with
         {
             ReservedMax = limits.ConnectionsShare,
@@ -246,6 +253,8 @@ internal sealed class BrokerService : IDisposable
         _lifecycle.Dispose();
         _isolation.Dispose();
         _clock.Dispose();
+        _appendTimes.Dispose();
+        _services.DeletionSurvey.Dispose();
         _replicas.Transactions.ProducerIds.StopPrefetching();
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();

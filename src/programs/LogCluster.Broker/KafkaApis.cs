@@ -103,7 +103,10 @@ internal sealed class KafkaApis(
             _metadata,
             services.Authorizer,
             config
-        );
+        )
+        {
+            BeforeDeletion = isController ? null : services.DeletionSurvey.RunAsync,
+        };
         return
         [
             new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController, runtime.Version),

@@ -28,6 +28,7 @@ public sealed class NodeModules
             new ShareGroupModule(),
             new ExchangeModule(),
             new AccessKeyModule(),
+            new TopicDeletionModule(),
             new RocketMqModule(),
             new AmqpModule(installation),
             new SchemaRegistryModule(),

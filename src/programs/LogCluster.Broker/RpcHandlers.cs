@@ -23,6 +23,13 @@ internal static class RpcHandlers
         var table = services.BrokerCalls;
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
         table.Add(RpcCalls.DescribeClock, _ => clock.Describe());
+        table.Add(RpcCalls.AcceptClock, async (_, context) =>
+        {
+            var result = await clock.AcceptAsync();
+            if (result.IsSuccess)
+                services.Authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, "accepted the wall clock time");
+            return result;
+        });
         table.Add(RpcCalls.DescribePermissions, (request, context) => Task.FromResult(OwnPermissions.Describe(context.Access, request)));
         table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>

@@ -153,7 +153,8 @@ internal sealed class ClusterSetup
             yield return ($"group.{protocol}.assignment.interval.ms", 0);
         }
 
-        // Clients stamp records by the real clock. After a step of a week, the usual retention would delete them as they arrive.
+        // AdvanceClock steps the wall clock. A step of a week should not delete the records of topics that set no retention.
+        yield return ("logcluster.clock.trusted", "true");
         yield return ("log.retention.hours", -1);
         yield return ("log.initial.task.delay.ms", 0);
         yield return ("log.retention.check.interval.ms", 1_000);

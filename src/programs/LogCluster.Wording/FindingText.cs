@@ -75,6 +75,8 @@ public static class FindingText
                     + $"change {f.Listener} in advertised.listeners"
                     + (f.UsesGateway ? " to the load balancer's address" : ", or enable the gateway with logcluster.gateway.listeners"),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
+            Finding.ClockUntrusted { IsAlone: true } f => $"broker {f.Broker} follows its monotonic clock for retention, TTLs and delays, "
+                + $"because {f.Reason}; correct the clock, or run logctl cluster accept-clock if the new time is correct",
             Finding.ClockUntrusted f => $"broker {f.Broker} has suspended time-based retention, tombstone removal and offset expiry, "
                 + $"because {f.Reason}; synchronize the clocks with NTP",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",

@@ -60,8 +60,8 @@ public static class WarningText
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
             PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
             PlanWarning.PositionsCached w =>
-                $"Group {w.Group} is running. Stop it before the topic is recreated: clients without truncation detection, such as "
-                    + "kafkajs and librdkafka before 2.1, would keep their positions and skip records.",
+                $"Group {w.Group} is running. Its consumers keep their positions, so a recreated topic continues at the old end "
+                    + "offsets. To restart it at offset 0, or before an upgrade is finalized, stop the group before the deletion.",
             PlanWarning.GroupOvertaken w =>
                 $"Group {w.Group} has not consumed all deleted records. With auto.offset.reset=latest, it also skips the remaining "
                     + "records. To prevent that, move it to the new start with logctl offsets reset before it runs again.",

@@ -52,6 +52,7 @@ public sealed class InternalRpcTests
                         is RpcId.RestoreMetadata
                             or RpcId.AlterAmqpCatalog
                             or RpcId.StoreAccessKey
+                            or RpcId.StoreDeletedTopics
                             or RpcId.AlterStandby
                             or RpcId.IdentifyController
                             or RpcId.FindVoterProcess

@@ -90,7 +90,10 @@ public sealed class ExchangeRestoreTests
         string[] values = [];
         restored.Run(1, async connection =>
         {
-            await restored.RestoreAsync(Everything());
+            // An exchange reads a fixed offset range of its source topic, which a gap would pass.
+            var request = Everything();
+            request.OffsetGap = 0;
+            await restored.RestoreAsync(request);
             await restored.ReleaseAsync();
             await (afterwards?.Invoke(connection) ?? Task.CompletedTask);
             await restored.Delay(Settling);

@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -33,9 +34,9 @@ public sealed class LogContinuityTests
     }
 
     [Theory]
-    [InlineData(true, 9)]
-    [InlineData(false, 6)]
-    public void After_a_restart_only_a_later_restore_point_knows_where_the_log_ended(bool backsUp, long expected)
+    [InlineData(true)]
+    [InlineData(false)]
+    public void After_a_restart_the_cluster_still_knows_where_the_log_ended(bool backsUp)
     {
         using var cluster = WithBackup(1);
         cluster.Run(1, connection => LoseThreeRecordsAsync(cluster, connection));
@@ -46,9 +47,35 @@ public sealed class LogContinuityTests
         cluster.Run(async () =>
         {
             await cluster.BackUpAsync();
-            ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name))).Notes, backsUp ? "3 later offsets" : "may skip records");
+            ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name))).Notes, "3 later offsets");
             await cluster.FillAsync(9, 14);
-            Assert.Equal(expected, await EndOfEpochAsync(cluster, 0));
+            Assert.Equal(9, await EndOfEpochAsync(cluster, 0));
+        });
+    }
+
+    [Theory]
+    [InlineData(OffsetGaps.Default, 9 + OffsetGaps.Default, "new records skip")]
+    [InlineData(0, 6, "may skip records")]
+    public void A_restore_into_a_new_cluster_leaves_a_gap_beyond_the_newest_restore_point(int gap, long expected, string note)
+    {
+        using var source = WithBackup(1);
+        var request = Everything();
+        Assert.Equal(OffsetGaps.Default, request.OffsetGap);
+        source.Run(async () =>
+        {
+            await source.CreatePlainAsync();
+            await source.FillAsync(0, 6);
+            (request.AtMs, request.OffsetGap) = (await source.BackUpAsync(), gap);
+            await source.FillAsync(6, 9);
+            await source.BackUpAsync();
+        });
+        using var target = source.Successor(1);
+        target.Run(async () =>
+        {
+            ExpectSentence((await target.RestoreAsync(request)).Notes, note);
+            await target.FillAsync(20, 30);
+            Assert.Equal(expected, await EndOfEpochAsync(target, 0));
+            Assert.Equal(ValuesOf(gap > 0 ? 20 : 26, 30), await target.ReadAsync(offset: 12));
         });
     }
 

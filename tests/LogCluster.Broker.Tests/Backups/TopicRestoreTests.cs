@@ -235,7 +235,7 @@ public sealed class TopicRestoreTests
             var report = await target.RestoreAsync(Everything(), "hurt");
             Assert.Contains(pack.Split('/')[^1], report.Items.Single(item => item.Name == "hurt").Problem, StringComparison.Ordinal);
             Assert.Equal(ValuesOf(0, 10), await target.ReadAsync());
-            Assert.Equal(10, target.LogOf(3).LogEndOffset);
+            Assert.Equal(10 + Rules.OffsetGaps.Default, target.LogOf(3).LogEndOffset);
         });
         cluster.Run(1, async connection =>
         {

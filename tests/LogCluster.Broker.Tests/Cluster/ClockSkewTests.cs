@@ -164,7 +164,7 @@ public sealed class ClockSkewTests
 
         var clock = trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock;
         Assert.Equal(isTrusted, clock.IsTrusted);
-        Assert.InRange(clock.TtlMs - (isTrusted ? trial.NowMs : stoppedMs), -60_000, 60_000);
+        Assert.InRange(clock.DeliveryMs - (isTrusted ? trial.NowMs : stoppedMs), -60_000, 60_000);
         // Kafka and 0.11.0 peers report no time.
         clock.ConfirmAssumed();
         Assert.Equal(isTrusted, clock.IsTrusted);

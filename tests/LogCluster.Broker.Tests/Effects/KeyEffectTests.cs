@@ -23,6 +23,8 @@ public sealed class KeyEffectTests
     /// </summary>
     private static readonly (string Test, string[] Keys)[] TestedElsewhere =
     [
+        ("LogCluster.Broker.Tests/Lifecycle/LoneClockTests.cs", ["logcluster.clock.trusted"]),
+        ("LogCluster.Broker.Tests/Producing/BackfillTests.cs", ["logcluster.retention.by.append.time"]),
         ("LogCluster.Broker.Tests/Replication/ReplicaGrowthTests.cs", ["logcluster.replication.growth.bytes.per.second"]),
         (
             "LogCluster.Server.Tests/Validation/GeneratedFiles.cs",

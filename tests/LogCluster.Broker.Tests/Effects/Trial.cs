@@ -155,8 +155,8 @@ internal sealed class Trial : IDisposable
 
     public Task WaitAsync(int seconds) => Cluster.Delay(TimeSpan.FromSeconds(seconds));
 
-    /// <summary>Sets the wall clock of node 1 ahead or back, which costs nothing, unlike hours of heartbeats.</summary>
-    public void Skip(int hours) => Machine.ClockSkew += TimeSpan.FromHours(hours);
+    /// <summary>Steps the wall clock of node 1, and accepts the new time. That costs nothing, unlike hours of heartbeats.</summary>
+    public void Skip(int hours) => Cluster.SkipTime(TimeSpan.FromHours(hours), 1);
 
     public void Dispose() => Cluster.Dispose();
 }

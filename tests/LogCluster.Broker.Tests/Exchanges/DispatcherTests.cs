@@ -75,7 +75,13 @@ public sealed class DispatcherTests
             .Add("exchange.check.interval.ms", $"{CheckIntervalMs}")
             .Add("exchange.check.attempts", $"{CheckAttempts}");
         var instructions = new InstructionReader("x", ExchangeSettings.Of(new(NodeConfig.Defaults, overrides))!, 1, 1_000);
-        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), rules), instructions, log.Memory, log.Time)
+        var exchange = new ExchangeContext(
+            new("x", 0),
+            new LogStore(log.Lead(), rules),
+            instructions,
+            log.Memory,
+            new(log.Time) { TrustsAnyTime = true }
+        )
         {
             Rules = rules,
         };

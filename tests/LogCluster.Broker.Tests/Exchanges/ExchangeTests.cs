@@ -232,7 +232,7 @@ public sealed class ExchangeTests : IDisposable
         _node.Wait(60);
         Assert.InRange(_node.OffsetOf("x", -2), end, long.MaxValue);
         _node.Restart();
-        _node.Broker.Machine.ClockSkew = TimeSpan.FromDays(365);
+        _node.Broker.SkipTime(TimeSpan.FromDays(365));
         Assert.Equal("next year", Arrived()[^1]);
     }
 

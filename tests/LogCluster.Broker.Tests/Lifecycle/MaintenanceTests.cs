@@ -27,13 +27,13 @@ public sealed class MaintenanceTests
     }
 
     [Fact]
-    public void Records_that_are_old_when_they_arrive_stay_until_the_next_round_of_retention()
+    public void Expired_records_stay_until_the_next_round_of_retention()
     {
         using var broker = new TestBroker(("log.initial.task.delay.ms", "30000"), ("log.retention.check.interval.ms", "300000"));
         broker.Run(async connection =>
         {
             await broker.Delay(TimeSpan.FromSeconds(60));
-            await connection.CreateTopicAsync("t");
+            await connection.CreateTopicAsync("t", 1, ("retention.ms", "1000"));
             await connection.ProduceAsync("t", Batches.At(broker.ClientTime.GetUtcNow().AddYears(-1).ToUnixTimeMilliseconds(), "old"));
             await broker.Delay(TimeSpan.FromMinutes(4));
             Assert.Equal(["old"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));

@@ -135,7 +135,7 @@ public sealed class TenantLimitTests
             }
 
             Assert.Equal(Refused, (await client.CallAsync(TransactionRequests.Init("shop.c"), 5)).ErrorCode);
-            broker.Machine.ClockSkew += TimeSpan.FromHours(1);
+            broker.SkipTime(TimeSpan.FromHours(1));
             await client.InitAsync("shop.c");
             var listed = await client.CallAsync(new ListTransactionsRequest(), 0);
             Assert.Equal(["bank.a", "shop.a", "shop.c"], listed.TransactionStates.Select(state => state.TransactionalId));

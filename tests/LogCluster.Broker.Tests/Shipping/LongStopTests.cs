@@ -47,6 +47,7 @@ public sealed class LongStopTests
         node.Create("t");
         Assert.Equal(0, Send());
         node.Restart(isClean: true, whileDown: () => node.Broker.Machine.ClockSkew = TimeSpan.FromDays(2));
+        node.Broker.SkipTime(TimeSpan.Zero);
         node.Wait(60);
         Assert.Equal(0, Send());
         node.Disconnect();

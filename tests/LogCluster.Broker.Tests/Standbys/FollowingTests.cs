@@ -313,7 +313,7 @@ public sealed class FollowingTests
                 await west.SyncAsync();
                 Assert.Equal(["again-queue", Name], (await west.SyncAsync()).Topics.Select(topic => topic.Name));
 
-                west.Machine(1).ClockSkew = TimeSpan.FromHours(25);
+                west.SkipTime(TimeSpan.FromHours(25), 1);
                 await west.UntilAsync(() => west.Image.FindTopic(Name) is null, seconds: 120);
                 await west.PromoteAsync();
                 Assert.Equal(["new"], await (await west.OpenAmqpAsync(1)).DrainAsync("again"));

@@ -13,22 +13,14 @@ namespace LogCluster.Broker.Tests.Standbys;
 public sealed class PromotedStateTests
 {
     [Fact]
-    public void With_an_offset_gap_a_consumer_without_epochs_skips_no_new_record() =>
+    public void After_a_failover_a_consumer_without_epochs_skips_no_new_record() =>
         ClusterPair.Run(
             async (east, west) =>
             {
                 await east.CreatePlainAsync();
                 await east.FillAsync(0, 10);
                 await west.FollowAsync(east);
-                var started = await west.ExecuteAsync(
-                    new()
-                    {
-                        Command = StandbyCommand.Failover,
-                        Force = true,
-                        OffsetGap = 1_000_000_000,
-                    }
-                );
-                Assert.Empty((await west.AwaitPromotionAsync(started)).Problems);
+                await west.PromoteAsync(StandbyCommand.Failover);
                 await east.FillAsync(10, 15);
                 await west.FillAsync(20, 30);
 

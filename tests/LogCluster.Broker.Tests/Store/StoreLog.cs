@@ -37,7 +37,7 @@ internal sealed class StoreLog : IDisposable
         var epoch = new LeaderEpoch((Partition?.Leadership.Epoch.Value ?? 0) + 1);
         var context = new ReplicationContext(Self, Time, new ImageBrokers(Self));
         Partition = new(new Uuid(1), _log, PartitionSettings.Default, new(Self, epoch, 0, [Self], [Self]), context, _log.LogEndOffset);
-        return new(Partition, epoch, new(Memory, Knob.Of(1 << 20, min: 1 << 10), Time), Time);
+        return new(Partition, epoch, new(Memory, Knob.Of(1 << 20, min: 1 << 10), Time), new(Time));
     }
 
     public void Dispose() => _log.Dispose();

@@ -112,8 +112,8 @@ public sealed class AwkwardTopicTests
             $"logcluster.http.listener=127.0.0.1:{httpPort}"
         );
         var logctl = new Logctl(node.Bootstrap);
-        await logctl.LinesAsync("topics create old");
-        await logctl.LinesAsync("produce old --timestamp 1700000000000", "a");
+        await logctl.LinesAsync("topics create old --config retention.ms=1");
+        await logctl.LinesAsync("produce old", "a");
         await logctl.LinesAsync("topics create large --config retention.bytes=0");
         await logctl.LinesAsync("produce large", "a");
 

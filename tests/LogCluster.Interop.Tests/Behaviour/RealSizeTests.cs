@@ -18,7 +18,9 @@ public sealed class RealSizeTests : IAsyncLifetime
         _node = await BrokerProcess.StartAsync(
             "log.initial.task.delay.ms=100",
             "log.cleaner.backoff.ms=200",
-            "log.retention.check.interval.ms=200"
+            "log.retention.check.interval.ms=200",
+            // Old timestamps stand for records that were appended a week ago.
+            "logcluster.retention.by.append.time=false"
         );
 
     public async Task DisposeAsync() => await _node.DisposeAsync();

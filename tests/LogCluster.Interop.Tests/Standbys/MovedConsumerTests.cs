@@ -38,9 +38,9 @@ public sealed class MovedConsumerTests
         }
 
         await east.StartAgainAsync();
-        await onEast.RunAsync("failover --execute");
+        await onEast.RunAsync("failover --offset-gap 0 --execute");
         Assert.Equal(20, StockClient.EndOffset(east.Bootstrap, Topic));
-        // New records reuse the lost offsets. The consumers' position is then inside one log, and beyond the end of the other.
+        // Without a gap, new records reuse the lost offsets. The consumers' position is inside one log, and beyond the other's end.
         var reused = await WriteAsync(east, "reused", 8, 2);
         using (await Balancer.ForwardAsync((_address, eastListener)))
             await consumers.UntilReadAsync(reused);

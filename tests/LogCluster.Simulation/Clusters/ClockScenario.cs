@@ -11,7 +11,7 @@ namespace LogCluster.Simulation.Clusters;
 /// </summary>
 public sealed class ClockScenario
 {
-    /// <summary>The injected bug: each node behaves as if it were alone.</summary>
+    /// <summary>The injected bug: each node trusts its wall clock.</summary>
     public const string Bug = "trusts-its-own-clock";
 
     private const string Topic = "t";
@@ -29,11 +29,16 @@ public sealed class ClockScenario
             world.Random.Next(2) == 0
                 ? [ClusterNodes.BothRoles, ClusterNodes.BrokerRole]
                 : [.. Enumerable.Repeat(ClusterNodes.BothRoles, 3)];
-        (string, string)[] settings = [("log.initial.task.delay.ms", "0"), ("log.retention.check.interval.ms", "500")];
+        (string, string)[] settings =
+        [
+            ("log.initial.task.delay.ms", "0"),
+            ("log.retention.check.interval.ms", "500"),
+            ("logcluster.clock.trusted", $"{hasBug}"),
+        ];
         for (var id = 1; id <= roles.Length; id++)
         {
             var config = ClusterNodes.Config(id, roles[id - 1], ClusterNodes.Voters(roles), settings);
-            _nodes.Add(new(world, ClusterNodes.NameOf(id), config, bug: null) { Probe = new() { TrustsOwnClock = hasBug } });
+            _nodes.Add(new(world, ClusterNodes.NameOf(id), config, bug: null));
         }
     }
 

@@ -59,6 +59,7 @@ public static class GroupScenario
                 .. flush,
                 ("offsets.topic.num.partitions", "3"),
                 ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"),
+                ("logcluster.clock.trusted", "true"),
                 ("offsets.retention.check.interval.ms", $"{(int)RetentionCheck.TotalMilliseconds}"),
             ]
         );

@@ -10,7 +10,7 @@ public sealed class UnknownFilesTests
 
     /// <summary>The names that the node may take over: its temporary files, and the files that it derives from a log.</summary>
     private const string OwnNames =
-        @"(\.tmp|\.cleaned|\.swap|\.deleted|index|\.snapshot|-checkpoint|-checksums|gapless-range|compaction-mark"
+        @"(\.tmp|\.cleaned|\.swap|\.deleted|index|\.snapshot|-checkpoint|-checksums|append-times|gapless-range|compaction-mark"
         + @"|_cleanshutdown|meta\.properties)$";
 
     [Fact]

@@ -156,7 +156,7 @@ internal sealed class RecordRestore(
             SourceId = topic.Saved.Id,
             TargetId = topic.Id,
             Partition = saved,
-            NextOffsetMin = topic.DeletedEndOffsets.GetValueOrDefault(saved.Index),
+            NextOffsetMin = topic.NextOffsets.GetValueOrDefault(saved.Index),
             ReservedSchemaId = topic.Saved == plan.Selection.Schemas ? plan.ReservedSchemaId : 0,
         };
 }

@@ -85,8 +85,8 @@ internal sealed record PlannedTopic(
 
     public List<SavedPosition> Positions { get; } = [];
 
-    /// <summary>The end offset of each partition when the topic was deleted, where it is known.</summary>
-    public Dictionary<int, long> DeletedEndOffsets { get; } = [];
+    /// <summary>The lowest offset for new records in each partition; see <see cref="LogContinuity"/>.</summary>
+    public Dictionary<int, long> NextOffsets { get; } = [];
 
     public bool IsPending => Item.State == RestoreState.Pending;
 }

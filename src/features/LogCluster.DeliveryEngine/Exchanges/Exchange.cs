@@ -82,7 +82,7 @@ internal sealed class Exchange
         _partition = partition;
         _services = services;
         var memory = services.Memory.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
-        _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
+        _context = new(partition.TopicPartition, store, instructions, memory, services.Runtime.Clock)
         {
             Rules = services.Rules,
             Metrics = services.Metrics,

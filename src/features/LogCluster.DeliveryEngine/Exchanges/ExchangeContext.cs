@@ -24,7 +24,7 @@ internal sealed class ExchangeContext(
     LogStore store,
     InstructionReader instructions,
     MemoryBudget memory,
-    TimeProvider time
+    ClusterClock clock
 )
 {
     private const int TurnSteps = 10 * Router.StepsMax;
@@ -60,7 +60,8 @@ internal sealed class ExchangeContext(
 
     public ICheckBackSender? CheckBacks { get; init; }
 
-    public long WallClockMs => time.WallClockMs();
+    /// <inheritdoc cref="ClusterClock.DeliveryMs"/>
+    public long WallClockMs => clock.DeliveryMs;
 
     /// <summary>The memory budget shared by all exchanges of the same tenant.</summary>
     public MemoryBudget Memory => memory;

@@ -221,7 +221,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         }
 
         var sleepMs = Math.Min(
-            exchange.NextDueMs - services.Runtime.WallClockMs,
+            exchange.NextDueMs - services.Runtime.Clock.DeliveryMs,
             (cleanInterval - services.Time.GetElapsedTime(_cleanedAt)).TotalMilliseconds
         );
         if (exchange.IsShipping || _reportedAt <= _workedAt)
@@ -256,7 +256,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         });
     }
 
-    private BlobLog NewBlobLog(BufferArena memory) => new(partition, epoch, services.Cache, services.Time) { Memory = memory };
+    private BlobLog NewBlobLog(BufferArena memory) => new(partition, epoch, services.Cache, services.Runtime.Clock) { Memory = memory };
 
     private Exchange Load()
     {

@@ -71,7 +71,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
             return;
         // Copies in an expired segment would keep it on the disk.
         if (retainedFrom == log.LogEndOffset)
-            log.Roll(services.Runtime.WallClockMs);
+            log.Roll(services.Runtime.TimestampMs);
         RewriteBelow(retainedFrom);
     }
 

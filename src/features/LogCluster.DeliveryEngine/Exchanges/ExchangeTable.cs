@@ -69,7 +69,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
     /// <summary>Detects wall clock jumps for all exchanges, so that idle exchanges can sleep.</summary>
     private async Task WatchAsync()
     {
-        var wallClock = new WallClockWatch(services.Time);
+        var wallClock = new WallClockWatch(services.Time, () => services.Runtime.Clock.DeliveryMs);
         while (!Volatile.Read(ref _isStopped))
         {
             await Task.Delay(WatchInterval, services.Time);

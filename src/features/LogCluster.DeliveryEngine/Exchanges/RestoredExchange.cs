@@ -23,7 +23,7 @@ public static class RestoredExchange
         ExchangeServices services
     )
     {
-        var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);
+        var store = new LogStore(new(partition, epoch, services.Cache, services.Runtime.Clock), services.Rules, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
         state.Outboxes.ForEach(outbox => outbox.InFlight = outbox.InFlight is { } shipment ? translate(shipment) : null);
         if (

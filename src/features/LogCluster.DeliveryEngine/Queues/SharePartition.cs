@@ -369,7 +369,7 @@ public sealed class SharePartition : IOffsetWaiter
         {
             var undecided = Math.Max(0, Source.HighWatermark.Current - Log.EndFor(window.Settings.Scan));
             var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs
-                ? Math.Max(0, _services.Runtime.WallClockMs - writtenMs)
+                ? Math.Max(0, _services.Runtime.Clock.DeliveryMs - writtenMs)
                 : 0;
             return new QueueFigures(
                 window.ReadyCount + undecided,
@@ -486,7 +486,7 @@ public sealed class SharePartition : IOffsetWaiter
     {
         long sleepMsMax = window.Members.HeldCount > 0 ? window.Settings.StallMs : TickMs;
         if (IsResting(window) && !_feeder.HasWork(window, FillRequest.Head))
-            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.Clock.TtlMs, TickMs, SleepMsMax);
+            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.Clock.DeliveryMs, TickMs, SleepMsMax);
         var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, sleepMsMax);
         _loopDueMs = MonotonicMs + sleepMs;
         return TimeSpan.FromMilliseconds(sleepMs);
@@ -511,7 +511,7 @@ public sealed class SharePartition : IOffsetWaiter
         if (monotonicMs - _loopDueMs > window.Settings.StallMs)
             window.Members.Excuse(memberId: null);
         var before = TimersOf(window);
-        window.Advance(monotonicMs, _services.Runtime.Clock.TtlMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
+        window.Advance(monotonicMs, _services.Runtime.Clock.DeliveryMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
         // The loop may be about to sleep, and would miss the end of a lock or a backoff.
         if (before != TimersOf(window))
             Wake();

@@ -84,7 +84,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     /// <summary>Watches for new settings, clock jumps and memory pressure for all queues, so that idle queues can sleep.</summary>
     private async Task WatchAsync()
     {
-        var wallClock = new WallClockWatch(services.Time);
+        var wallClock = new WallClockWatch(services.Time, () => services.Runtime.Clock.DeliveryMs);
         (object, object)? seen = null;
         var seenShortages = 0L;
         while (!Volatile.Read(ref _isStopped))

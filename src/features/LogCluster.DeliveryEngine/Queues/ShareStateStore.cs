@@ -106,7 +106,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         {
             return state.StartOffset >= 0
                 ? state.StartOffset
-                : await queue.Log.FirstOffsetAsync(queue.Group.Settings.OffsetReset, services.Runtime.WallClockMs);
+                : await queue.Log.FirstOffsetAsync(queue.Group.Settings.OffsetReset, services.Runtime.Clock.DeliveryMs);
         }
         catch (IOException)
         {

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
@@ -17,7 +18,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// </code>
 /// </summary>
 /// <param name="cache">The decoded pages and indexes of all stores of the node, by address.</param>
-public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCache<(BlobLog, long), object> cache, TimeProvider time)
+public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCache<(BlobLog, long), object> cache, ClusterClock clock)
 {
     public const long NoAddress = -1;
 
@@ -65,7 +66,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
             var key = new ControlRecordKey(
                 message is StoreRoot && blob.IsEmpty ? ControlRecordType.StoreRoot : ControlRecordType.StoreFragment
             );
-            batch.Append(time.WallClockMs(), key.ToArray(), new NullableBytes(value.Span));
+            batch.Append(clock.TimestampMs, key.ToArray(), new NullableBytes(value.Span));
             address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log rejects appends");
             AppendedCount++;
         }

@@ -105,7 +105,7 @@ internal sealed class LeaderTable(
     /// <param name="sampleOthers">Samples the node's other rates.</param>
     public async Task WatchAsync(Action sampleOthers)
     {
-        var wallClock = new WallClockWatch(node.Time);
+        var wallClock = new WallClockWatch(node.Time, () => node.Runtime.Clock.DeliveryMs);
         for (var round = 0L; !node.IsStopped; round++)
         {
             await node.PauseAsync(WatchIntervalMs);

@@ -389,7 +389,7 @@ internal sealed class QueueLeader
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
         hasMore |= _consumers.ExpireUnreserved(window);
-        if (!hasMore && window.Expiries?.DueMs <= _node.Runtime.Clock.TtlMs)
+        if (!hasMore && window.Expiries?.DueMs <= _node.Runtime.Clock.DeliveryMs)
             hasMore = SweepExpired(window);
         // A message that a consumer has credit for takes no room.
         _consumers.Reserve(window);
@@ -398,7 +398,9 @@ internal sealed class QueueLeader
     }
 
     private bool SweepExpired(DeliveryWindow window) =>
-        window.Expiries!.Sweep(_node.Runtime.Clock.TtlMs, (offset, visit) => _store.Scan(window, offset, (record, _) => visit(record)));
+        window.Expiries!.Sweep(_node.Runtime.Clock.DeliveryMs, (offset, visit) =>
+            _store.Scan(window, offset, (record, _) => visit(record))
+        );
 
     private async ValueTask RespondAsync()
     {
@@ -533,7 +535,7 @@ internal sealed class QueueLeader
         }
 
         return Math.Min(window.NextExpiryMs, window.Expiries?.DueMs ?? long.MaxValue) is not long.MaxValue and var expiryMs
-            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.Clock.TtlMs, ExpirySleepMsMax))
+            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.Clock.DeliveryMs, ExpirySleepMsMax))
             : dueMs;
     }
 

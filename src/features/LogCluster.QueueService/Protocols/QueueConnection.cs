@@ -44,7 +44,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
             ClientId = parameters.ClientId,
         };
         _clientId = parameters.IsClientIdUnique ? new(Session) : null;
-        _connectedMs = Node.Runtime.WallClockMs;
+        _connectedMs = Node.Runtime.TimestampMs;
     }
 
     public ClientLogin Login { get; }
@@ -72,7 +72,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     public long MonotonicMs => Node.MonotonicMs;
 
-    public long WallClockMs => Node.Runtime.WallClockMs;
+    public long WallClockMs => Node.Runtime.TimestampMs;
 
     SessionAdmission IOpenConnection.Admission => Session.Admission;
 

@@ -44,7 +44,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         head =
             reason == DeathReason.Due
                 ? DelayedExchanges.AsDue(head)
-                : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
+                : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.TimestampMs);
         return head.WithBody(message.Body.Span, node.Budgets.Bodies);
     }
 

@@ -80,7 +80,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     {
         if (_topology.Version != _topologyVersion)
             FollowOptions();
-        _window.Advance(_node.MonotonicMs, _node.Runtime.Clock.TtlMs, (0, EndOffset));
+        _window.Advance(_node.MonotonicMs, _node.Runtime.Clock.DeliveryMs, (0, EndOffset));
         var result = commands(_window);
         Charge();
         return result;
@@ -267,7 +267,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     {
         var facts = ((MessageFormat)_declaration.Format).FactsOf(
             message.Properties,
-            _node.Runtime.Clock.TimestampOf(_node.Runtime.Clock.TtlMs)
+            _node.Runtime.Clock.TimestampOf(_node.Runtime.Clock.DeliveryMs)
         );
         facts = facts with
         {

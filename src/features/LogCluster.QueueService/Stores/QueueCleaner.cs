@@ -117,7 +117,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
             return;
         IFinishedRecords finished = new FinishedRecords(summary, queue.Options.Declaration.Format);
         finished = node.Failpoints.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
-        var wallClockMs = node.Runtime.Clock.TtlMs;
+        var wallClockMs = node.Runtime.Clock.DeliveryMs;
         var limits = new FinishedLimits(
             partition.RemovableEndOffset,
             wallClockMs,

@@ -81,6 +81,6 @@ internal sealed class OffsetHandler(
         RocketMqTopics.IsRetry(queue.Topic)
         || (
             await reader.LocateAsync(request, queue, timestampMs: 0) is { StartOffset: 0 } first
-            && (first.TimestampMs < 0 || node.Time.WallClockMs() - first.TimestampMs < YoungQueueMs)
+            && (first.TimestampMs < 0 || node.Host.Node.Runtime.Clock.DeliveryMs - first.TimestampMs < YoungQueueMs)
         );
 }

@@ -51,7 +51,7 @@ internal sealed class LeaderReads(RocketMqContext node)
                 IsReadCommitted = true,
                 UsesTopicIds = true,
             };
-            using var round = await node.Services.Fetch.FetchAsync(client, options, targets);
+            using var round = await node.Services.Fetch.FetchAsync(client, options with { DetectsRecreation = true }, targets);
             var read = round[0].Read;
             var error = read.Error == ErrorCode.None ? await TryAddAsync(client, builder, new(topic.Id, pull.Partition), read) : read.Error;
             if (error != ErrorCode.None && response.NextOffset == pull.Offset)

@@ -13,9 +13,6 @@ namespace LogCluster.Standby.Commands;
 /// </summary>
 internal sealed class OperatorCommand(StandbyContext node, StandbyState state, PointStore store, StandbyRequest request)
 {
-    /// <summary>One empty batch covers the gap, and its offset delta has 31 bits.</summary>
-    private const int OffsetGapMax = 1_000_000_000;
-
     public async Task<StandbyReport> RunAsync()
     {
         if ((node.Image.FindObstacle(ReleaseLevel.V012) ?? node.Image.FindKafkaBroker()) is { } obstacle)
@@ -59,8 +56,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
 
     private async Task<StandbyReport> FailOverAsync()
     {
-        if (request.OffsetGap is < 0 or > OffsetGapMax)
-            throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGapMax}");
+        if (request.OffsetGap is < 0 or > OffsetGaps.Default)
+            throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
         using var client = new SourceClient(node, state);
         var isSourceWritable = await new SourceCluster(node, client).IsWritableAsync();
         if (isSourceWritable && !request.Force)

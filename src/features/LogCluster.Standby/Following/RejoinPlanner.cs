@@ -123,7 +123,13 @@ internal sealed record RejoinPlan(TopicImage Topic, List<StandbyLog> Logs, List<
 
     public List<LogOffset> Truncations => [.. LeaderCalls.LogsOf(Topic, index => CommonOffsets[index])];
 
-    public long DiscardedCount => Logs.Sum(log => log.EndOffset - Math.Max(log.StartOffset, CommonOffsets[log.Partition]));
+    /// <summary>The discarded offsets, without the gap that a failover or drill has left.</summary>
+    public long DiscardedCount =>
+        Logs.Sum(log =>
+        {
+            var fromOffset = Math.Max(log.StartOffset, CommonOffsets[log.Partition]);
+            return log.EndOffset - fromOffset - log.Epochs.Where(epoch => epoch.StartOffset >= fromOffset).Sum(epoch => epoch.GapOffsets);
+        });
 
     /// <summary>Whether some discarded records exist only in the object store, from which they are not saved.</summary>
     public bool DiscardsRemoteRecords => Logs.Exists(log => Math.Max(log.StartOffset, CommonOffsets[log.Partition]) < log.LocalStartOffset);

@@ -16,6 +16,11 @@ namespace LogCluster.Standby.Steps;
 /// </summary>
 internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
 {
+    /// <summary>The latest leader epochs in which to look for the offset gap of a failover. Each costs a read.</summary>
+    private const int GapEpochsMax = 4;
+
+    private const int GapSearchBytes = 4 << 10;
+
     /// <summary>The time after which a search returns its progress, so that a long log causes no RPC timeout.</summary>
     private const int SearchMsMax = 2_000;
 
@@ -179,10 +184,25 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
             [
                 .. log.LeaderEpochs.Entries.Select(one => new LogEpoch { Epoch = one.Epoch.Value, StartOffset = one.StartOffset }),
             ];
+        foreach (var epoch in described.Epochs.TakeLast(GapEpochsMax).Where(epoch => epoch.StartOffset >= log.LocalStartOffset))
+            epoch.GapOffsets = MeasureGap(log, epoch);
         (described.IsWritable, described.AwaitsEpoch) = (partition.Producing.HasEnoughInSync, partition.Standby.AwaitsEpoch);
         if (!described.IsWritable && !described.IsBlocked)
             described.Problem = $"partition {asked.Partition} has fewer in-sync replicas than min.insync.replicas";
         return described;
+    }
+
+    /// <summary>Returns the offsets of the empty batch that begins an epoch, after any abort markers; 0 without such a batch.</summary>
+    private static long MeasureGap(PartitionLog log, LogEpoch epoch)
+    {
+        using var cursor = new LogCursor(log, epoch.StartOffset, bytesMax: GapSearchBytes);
+        while (cursor.MoveNext() && cursor.Header.LeaderEpoch.Value == epoch.Epoch)
+        {
+            if (!cursor.Header.IsControl)
+                return cursor.Header.RecordCount == 0 ? cursor.NextOffset - Math.Max(cursor.Header.BaseOffset, epoch.StartOffset) : 0;
+        }
+
+        return 0;
     }
 
     private Partition RequireStopped(StandbyLogsRequest request, LogOffset log)

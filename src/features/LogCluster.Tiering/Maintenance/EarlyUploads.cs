@@ -74,7 +74,7 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
 
     private void Roll(TierMaintenance log)
     {
-        log.Remote.Replica.Log.Roll(runtime.WallClockMs);
+        log.Remote.Replica.Log.Roll(runtime.TimestampMs);
         log.Remote.Replica.SignalChange();
     }
 

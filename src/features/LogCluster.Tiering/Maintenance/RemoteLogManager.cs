@@ -331,7 +331,7 @@ public sealed class RemoteLogManager(
         && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.Health == UploadHealth.Failing && !log.Upload.IsFree)));
 
     private bool HasCopyDue(TierMaintenance log) =>
-        log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.UploadableEndOffset, runtime.WallClockMs, IsUrgent(log));
+        log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.UploadableEndOffset, runtime.TimestampMs, IsUrgent(log));
 
     private bool IsUrgent(TierMaintenance log) =>
         log.WantedEndOffset > log.Remote.Replica.Log.Tier.CopiedEndOffset || IsShortOfSpace(log.Remote.Replica);
@@ -339,7 +339,7 @@ public sealed class RemoteLogManager(
     private async Task CopyAsync(TierMaintenance log)
     {
         var (replica, epoch, id) = (log.Remote.Replica, log.Epoch, Uuid.Random(_random));
-        using var copy = replica.Log.Tier.BeginCopy(replica.UploadableEndOffset, runtime.WallClockMs, IsUrgent(log));
+        using var copy = replica.Log.Tier.BeginCopy(replica.UploadableEndOffset, runtime.TimestampMs, IsUrgent(log));
         if (copy is null)
             return;
         log.UploadId = id;

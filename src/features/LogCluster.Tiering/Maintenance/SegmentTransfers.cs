@@ -15,7 +15,7 @@ namespace LogCluster.Tiering.Maintenance;
 /// </summary>
 internal sealed class SegmentTransfers(TieringServices services)
 {
-    private long WallClockMs => services.Time.WallClockMs();
+    private long WallClockMs => services.Clock.TimestampMs;
 
     /// <summary>Uploads a segment, and records the start and completion of the upload.</summary>
     /// <param name="id">A unique id for this upload attempt.</param>
@@ -85,6 +85,7 @@ internal sealed class SegmentTransfers(TieringServices services)
             {
                 EventMs = WallClockMs,
                 MayHaveAborts = copy.Aborted.Count > 0,
+                LastAppendMs = copy.LastAppendMs,
             };
     }
 

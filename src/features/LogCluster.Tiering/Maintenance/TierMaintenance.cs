@@ -200,7 +200,8 @@ internal sealed class TierMaintenance(RemoteLog remote)
 
     private bool IsExpired(RemoteSegment segment, long wallClockMs) =>
         Log.Config is { DeletesByRetention: true, RetentionMs: >= 0 and var retentionMs }
-        && wallClockMs - segment.MaxTimestampMs > retentionMs;
+        && wallClockMs - segment.MaxTimestampMs > retentionMs
+        && (!Log.Config.RetainsByAppendTime || wallClockMs - segment.LastAppendMs > retentionMs);
 
     /// <summary>
     /// Returns a predicate for deletable segments. A segment outside the chain is kept until retention expires it: it may be divergent, or

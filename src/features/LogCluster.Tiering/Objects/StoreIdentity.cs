@@ -137,7 +137,7 @@ public sealed partial class StoreIdentity(
     /// <summary>Returns the id of the store's marker, or null if no topic has been tiered yet. Throws <see cref="IOException"/>.</summary>
     private async Task<string?> VerifyAsync(Recorded recorded)
     {
-        var adopter = StoreIdSetting.AdopterOf(recorded.Value, runtime.WallClockMs);
+        var adopter = StoreIdSetting.AdopterOf(recorded.Value, runtime.TimestampMs);
         if (adopter == self && recorded.Value != _attemptedRequest)
             return await AdoptOnRequestAsync(recorded);
         switch (recorded.Id, recorded.IsInUse)
@@ -249,7 +249,7 @@ public sealed partial class StoreIdentity(
     private async Task<string> AdoptOnRequestAsync(Recorded request)
     {
         _attemptedRequest = request.Value;
-        var id = StoreIdSetting.AdoptedId(Uuid.Random(_random), runtime.WallClockMs);
+        var id = StoreIdSetting.AdoptedId(Uuid.Random(_random), runtime.TimestampMs);
         try
         {
             await WriteMarkerAsync(id);

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
@@ -334,5 +335,6 @@ public sealed record TieringServices(
     DownloadCache Cache,
     TieringRules Rules,
     TimeProvider Time,
+    ClusterClock Clock,
     ILogger Logger
 );

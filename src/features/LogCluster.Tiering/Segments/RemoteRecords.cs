@@ -60,6 +60,7 @@ public static class RemoteRecords
                 CustomMetadata = CustomMetadataOf(segment),
                 RemoteLogSegmentState = (sbyte)segment.State,
                 TxnIndexEmpty = !segment.MayHaveAborts,
+                LastAppendMs = segment.LastAppendMs,
             }
         );
 
@@ -185,6 +186,7 @@ public static class RemoteRecords
             State = (SegmentState)record.RemoteLogSegmentState,
             EventMs = record.EventTimestampMs,
             MayHaveAborts = !record.TxnIndexEmpty,
+            LastAppendMs = record.LastAppendMs,
             CustomMetadata = record.CustomMetadata?.ToArray(),
         };
     }

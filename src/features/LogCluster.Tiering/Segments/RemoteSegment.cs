@@ -23,6 +23,9 @@ public sealed record RemoteSegment(
     /// <summary>The time of the last state change, by the wall clock of the broker that wrote it.</summary>
     public long EventMs { get; init; }
 
+    /// <summary>The wall clock time at which its last record was appended; 0 if Kafka or an older release uploaded it.</summary>
+    public long LastAppendMs { get; init; }
+
     /// <summary>The monotonic time at which this node read the upload's start record. The clocks of other brokers may be wrong.</summary>
     public long SeenMs { get; init; }
 

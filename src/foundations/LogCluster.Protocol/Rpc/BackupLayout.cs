@@ -62,6 +62,7 @@ internal static class BackupLayout
                     SkipsDamage = request.SkipsDamage,
                     AllowsUnauthenticated = request.AllowsUnauthenticated,
                     IgnoresDiskSpace = request.IgnoresDiskSpace,
+                    OffsetGap = request.OffsetGap,
                 },
             packed =>
                 new()
@@ -81,6 +82,7 @@ internal static class BackupLayout
                     SkipsDamage = packed.SkipsDamage,
                     AllowsUnauthenticated = packed.AllowsUnauthenticated,
                     IgnoresDiskSpace = packed.IgnoresDiskSpace,
+                    OffsetGap = packed.OffsetGap,
                 }
         );
 

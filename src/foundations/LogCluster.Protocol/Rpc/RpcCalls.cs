@@ -41,6 +41,8 @@ public static class RpcCalls
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, ClockReport> DescribeClock { get; } =
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
+    public static RpcCall<EmptyMessage, EmptyMessage> AcceptClock { get; } =
+        new(RpcId.AcceptClock, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, CallerVisibility> DescribeVisibility { get; } =
         new(RpcId.DescribeVisibility, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<PermissionsRequest, PermissionsResponse> DescribePermissions { get; } =
@@ -160,6 +162,14 @@ public static class RpcCalls
         new(RpcId.PauseSubscribers, ClusterAction, BulkBytes, StepSeconds, Idempotent);
     public static RpcCall<EmptyMessage, DeletedLogList> DescribeDeletedLogs { get; } =
         new(RpcId.DescribeDeletedLogs, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+
+    // Between brokers, and from a broker to the active controller: retention and topic deletion.
+    public static RpcCall<AppendTimeList, AppendTimeList> DescribeAppendTimes { get; } =
+        new(RpcId.DescribeAppendTimes, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<EndTopicReadsRequest, DeletedTopicList> EndTopicReads { get; } =
+        new(RpcId.EndTopicReads, ClusterAction, BulkBytes, 2, Idempotent);
+    public static RpcCall<DeletedTopicList, EmptyMessage> StoreDeletedTopics { get; } =
+        new(RpcId.StoreDeletedTopics, ClusterAction, BulkBytes, 30, Idempotent);
 
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =

@@ -19,6 +19,7 @@ public sealed class LogMove
     private const int CatchUpStepsMax = 50;
 
     private readonly PartitionLog _future;
+    private bool _hasAppendTimes;
 
     internal LogMove(PartitionLog log, PartitionLog future, LogDirectory target) => (Log, _future, Target) = (log, future, target);
 
@@ -102,6 +103,12 @@ public sealed class LogMove
         _future.Config = Log.Config with { DeletesByRetention = false, FlushMessages = long.MaxValue, FlushesInGroups = false };
         _future.Marks.CopyFrom(Log.Marks);
         var startOffset = Log.LogStartOffset;
+        if (Log.Config.ExpiresByAppendTime && !_hasAppendTimes)
+        {
+            _future.Retention.AppendTimes.Adopt(Log.Retention.AppendTimes.Describe(startOffset, wallClockMs));
+            _hasAppendTimes = true;
+        }
+
         if (Log.View.HasRemotePart && (startOffset < _future.LogStartOffset || _future.LogEndOffset < Log.LocalStartOffset))
             StartBehindRemotePart(wallClockMs);
         else if (startOffset < _future.LogStartOffset || startOffset > _future.LogEndOffset)

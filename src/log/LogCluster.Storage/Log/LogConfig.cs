@@ -38,6 +38,12 @@ public sealed record LogConfig
     /// <summary>Whether cleanup.policy includes "delete". Otherwise, only segments below the log start offset are deleted.</summary>
     public bool DeletesByRetention { get; init; } = true;
 
+    /// <summary>Whether a segment's last append must also exceed <see cref="RetentionMs"/>, besides its record timestamps.</summary>
+    public bool RetainsByAppendTime { get; init; }
+
+    /// <summary>Whether retention depends on the log's <see cref="AppendTimes"/>.</summary>
+    public bool ExpiresByAppendTime => RetainsByAppendTime && DeletesByRetention && RetentionMs >= 0;
+
     /// <summary>Whether cleanup.policy currently includes "compact".</summary>
     public bool Compacts { get; init; }
 

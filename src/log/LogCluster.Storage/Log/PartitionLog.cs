@@ -238,6 +238,8 @@ public sealed class PartitionLog : IDisposable
 
         var position = _local.Active.SizeBytes;
         _local.Active.LastAppendMs = wallClockMs;
+        if (position == 0 && Config.RetainsByAppendTime)
+            _local.Active.CreatedMs = wallClockMs;
         try
         {
             _local.Active.AddToIndexes(batches.Span);

@@ -185,6 +185,9 @@ internal static class RollPolicy
             return true;
         if (active.SizeBytes == 0)
             return false;
+        // Timestamps that barely advance, such as seconds, would never roll the segment, and each append would postpone its expiry.
+        if (config.ExpiresByAppendTime && wallClockMs - active.CreatedMs > config.SegmentMs)
+            return true;
         return (long)active.SizeBytes + appendBytes > config.SegmentBytes
             || active.Offsets.IsFull
             || active.Times.IsFull

@@ -91,11 +91,11 @@ internal sealed class LogSegment
     /// <summary>The size of the complete batches. Readers get the active segment's size from their log view instead.</summary>
     public int SizeBytes { get; private set; }
 
-    /// <summary>The wall clock creation time, used if the first batch has no timestamp.</summary>
-    public long CreatedMs { get; init; }
+    /// <summary>The wall clock time of the creation or the first append, or the file's modification time after a restart.</summary>
+    public long CreatedMs { get; set; }
 
     /// <summary>
-    /// The wall clock time of the last append, or the file's modification time after a restart. Used if no batch has a timestamp.
+    /// The wall clock time of the last append, or the file's modification time after a restart. See <see cref="AppendTimes"/>.
     /// </summary>
     public long LastAppendMs { get; set; }
 

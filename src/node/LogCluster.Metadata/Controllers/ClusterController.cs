@@ -164,6 +164,9 @@ public sealed class ClusterController : IStateMachine
 
     public Decision<DeleteAclsResponse> DeleteAcls(DeleteAclsRequest request) => AclAlteration.Delete(Image.Acls, request);
 
+    /// <inheritdoc cref="TopicContinuity.Store"/>
+    public Decision<RpcResult<EmptyMessage>> StoreDeletedTopics(DeletedTopicList request) => TopicContinuity.Store(Image, request);
+
     /// <inheritdoc cref="AclAlteration.AlterCatalog"/>
     public Decision<RpcResult<EmptyMessage>> AlterAmqpCatalog(AlterAmqpCatalogRequest request) =>
         AclAlteration.AlterCatalog(Image, request);

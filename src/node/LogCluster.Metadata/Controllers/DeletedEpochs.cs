@@ -6,7 +6,8 @@ namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
 /// Remembers the leader epochs of recently deleted topics. A new topic of the same name starts above them, so running consumers detect a
-/// truncation to offset 0 (KIP-320) instead of continuing at their old positions. Snapshots omit this list. Not thread-safe.
+/// truncation to offset 0 (KIP-320) instead of continuing at their old positions. It also covers the deletions that
+/// <see cref="DeletedTopicImage"/> lacks, such as those before an upgrade is finalized. Snapshots omit this list. Not thread-safe.
 /// </summary>
 internal sealed class DeletedEpochs
 {

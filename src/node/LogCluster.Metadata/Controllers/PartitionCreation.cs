@@ -106,7 +106,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
 
     private Fault? Add(TopicImage topic, List<NodeId[]> placements)
     {
-        var records = new List<IMetadataRecord>();
+        var records = new List<PartitionRecord>();
         foreach (var replicas in placements)
         {
             var index = topic.Partitions.Count + records.Count;
@@ -119,6 +119,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
         if ((_limits.Check(topic.Name, records.Count) ?? allowance?.Spend(records.Count)) is { } refusal)
             return refusal;
         _limits.Add(topic.Name, records.Count);
+        if (!IsOfStandby)
+            TopicContinuity.Continue(state, topic.Name, records);
         _records.AddRange(records);
         return null;
     }

@@ -25,7 +25,7 @@ public static class RestoredRecords
     /// <summary>Raises the leader epoch of a hidden partition to the requested one, and above those of its deleted predecessors.</summary>
     private static IEnumerable<PartitionRecord> RaiseEpoch(ControllerState state, PartitionRecord wanted) =>
         state.Image.FindTopic(wanted.TopicId) is { } topic && state.Image.IsRestoring(topic.Name)
-            ? RaiseEpoch(topic, wanted.PartitionId, new(Math.Max(wanted.LeaderEpoch, state.DeletedEpochs.NextOf(topic.Name))))
+            ? RaiseEpoch(topic, wanted.PartitionId, new(Math.Max(wanted.LeaderEpoch, TopicContinuity.NextEpochOf(state, topic.Name))))
             : [];
 
     /// <summary>Returns the record that raises a partition's leader epoch; none if it is high enough.</summary>

@@ -17,7 +17,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     private readonly ExchangeGraph _exchanges = new(state.Image);
     private readonly ControllerDefaults _defaults = state.Defaults;
     private readonly ClusterView _view = state.View;
-    private readonly DeletedEpochs _deletedEpochs = state.DeletedEpochs;
+    private readonly ControllerState _state = state;
     private readonly List<IMetadataRecord> _records = [];
     private readonly SortedDictionary<string, string> _collisions = new(StringComparer.Ordinal);
     private readonly SettingsBudget _settings = new();
@@ -115,9 +115,11 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         // Epoch 0 shows that a queue never had another leader. A restore raises the epoch after it has filled the log.
         var keepsEpoch =
             topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
-        var firstEpoch = keepsEpoch ? 0 : _deletedEpochs.NextOf(topic.Name);
+        var firstEpoch = keepsEpoch ? 0 : TopicContinuity.NextEpochOf(_state, topic.Name);
         var target = TargetOf(topic, system, placement[0].Length);
         partitions.ForEach(partition => (partition.LeaderEpoch, partition.TargetReplicationFactor) = (firstEpoch, target));
+        if (!keepsEpoch && !IsOfStandby && !OverridesOf(topic).ContainsKey(ExchangeSettings.TypeKey))
+            TopicContinuity.Continue(_state, topic.Name, partitions);
         if (!validateOnly)
             _records.AddRange([
                 new TopicRecord

@@ -78,6 +78,8 @@ public sealed record MetadataImage
 
     public OwnerImage Owners { get; init; } = OwnerImage.Empty;
 
+    public DeletedTopicImage DeletedTopics { get; init; } = DeletedTopicImage.Empty;
+
     /// <summary>The decoded value of <see cref="StandbyKeys.State"/>. Callers must not modify it.</summary>
     public StandbyState Standby { get; init; } = NoStandby;
 

@@ -113,6 +113,9 @@ public sealed class MetadataImageBuilder
             case RemoveTopicRecord removed:
                 RemoveTopic(removed.TopicId);
                 break;
+            case NoOpRecord { DeletedTopics: [_, ..] deleted }:
+                _image = _image with { DeletedTopics = deleted.Aggregate(_image.DeletedTopics, (image, topic) => image.With(topic)) };
+                break;
             case ConfigRecord config:
                 ApplyConfig(config);
                 break;

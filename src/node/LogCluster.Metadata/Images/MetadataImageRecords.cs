@@ -69,6 +69,8 @@ public static class MetadataImageRecords
             yield return credential;
         foreach (var acl in image.Acls.Records())
             yield return acl;
+        foreach (var deleted in image.DeletedTopics.Records())
+            yield return deleted;
     }
 
     /// <summary>
@@ -167,6 +169,7 @@ public static class MetadataImageRecords
             EligibleLeaderReplicas = IdsOrNull(partition.EligibleLeaderReplicas),
             LastKnownElr = IdsOrNull(partition.LastKnownEligibleLeaderReplicas),
             TargetReplicationFactor = partition.TargetReplicationFactor,
+            FirstOffset = partition.FirstOffset,
         };
 
     private static List<int> Ids(IReadOnlyList<NodeId> nodes) => [.. nodes.Select(node => node.Value)];

@@ -51,6 +51,11 @@ public sealed record PartitionImage
     /// </summary>
     public short TargetReplicationFactor { get; init; }
 
+    /// <summary>
+    /// The offset of the first record; 0 unless the partition continues that of a deleted topic. Empty batches fill the offsets below it.
+    /// </summary>
+    public long FirstOffset { get; init; }
+
     /// <summary>Whether the controller is adding replicas to reach <see cref="TargetReplicationFactor"/>.</summary>
     public bool IsGrowing => TargetReplicationFactor > 0 && AddingReplicas.Length > RemovingReplicas.Length;
 
@@ -128,6 +133,7 @@ internal static class PartitionChanges
             PartitionEpoch = record.PartitionEpoch,
             LeaderRecoveryState = record.LeaderRecoveryState,
             TargetReplicationFactor = record.TargetReplicationFactor,
+            FirstOffset = record.FirstOffset,
         };
 
     /// <summary>

@@ -256,6 +256,13 @@ public sealed class ControllerClient(
             controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.AlterAmqpCatalog, request)
         );
 
+    /// <inheritdoc cref="ClusterController.StoreDeletedTopics"/>
+    public Task<RpcResult<EmptyMessage>> StoreDeletedTopicsAsync(DeletedTopicList request, MetadataImage image) =>
+        RunOnActiveControllerAsync(
+            local => local.RunAsync((machine, _) => machine.StoreDeletedTopics(request)),
+            controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.StoreDeletedTopics, request)
+        );
+
     /// <inheritdoc cref="ClusterController.StoreAccessKey"/>
     public Task<RpcResult<EmptyMessage>> StoreAccessKeyAsync(AccessKeyChange change, MetadataImage image) =>
         RunOnActiveControllerAsync(

@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 
@@ -22,6 +23,9 @@ public sealed class TopicService(
 {
     /// <summary>The first version of DeleteTopics that knows TOPIC_DELETION_DISABLED.</summary>
     private const short DisabledErrorVersion = 3;
+
+    /// <summary>Runs before topics are deleted, to store their end offsets. Null for requests that a broker has forwarded.</summary>
+    public Func<IEnumerable<TopicImage>, Task>? BeforeDeletion { get; set; }
 
     /// <summary>Creates topics, and waits until the local metadata contains them, so that the client's next request finds them.</summary>
     /// <param name="request">Unauthorized topics are removed from this request.</param>
@@ -205,6 +209,12 @@ public sealed class TopicService(
         try
         {
             var before = metadata.Current;
+            var named = request
+                .TopicNames.Select(before.FindTopic)
+                .Concat(
+                    request.Topics.Select(topic => topic.Name is null ? before.FindTopic(topic.TopicId) : before.FindTopic(topic.Name))
+                );
+            await (BeforeDeletion?.Invoke(named.OfType<TopicImage>().DistinctBy(topic => topic.Id)) ?? Task.CompletedTask);
             var response = await controller.DeleteTopicsAsync(request, call);
             var deleted = response
                 .Responses.Where(result => result.ErrorCode == ErrorCode.None)

@@ -13,7 +13,8 @@ namespace LogCluster.Node.Coordination;
 
 /// <summary>
 /// Compares this broker's wall clock with other nodes for the <see cref="ClusterClock"/>: periodically, and whenever the clock is not
-/// trusted. It queries a few brokers, and the active controller if they are too few to break a tie. Started and disposed once; thread-safe.
+/// trusted. It queries a few brokers, and the active controller if they are too few to break a tie. A lone node compares its wall clock
+/// with its monotonic clock instead. Started and disposed once; thread-safe.
 /// </summary>
 public sealed partial class ClockMonitor(
     NodeId self,
@@ -45,8 +46,8 @@ public sealed partial class ClockMonitor(
     private volatile string? _problem;
 
     /// <summary>
-    /// A sentence fragment that explains why time-based deletion is suspended. Null if the clock is trusted, or no lasting problem has been
-    /// reported yet.
+    /// A sentence fragment that explains why the wall clock is not trusted. Null if it is trusted, or no lasting problem has been reported
+    /// yet.
     /// </summary>
     public string? Problem => Clock.IsTrusted ? null : _problem;
 
@@ -73,7 +74,23 @@ public sealed partial class ClockMonitor(
         );
 
     /// <summary>Serves <see cref="RpcCalls.DescribeClock"/>.</summary>
-    public ClockReport Describe() => new() { WallClockMs = runtime.WallClockMs, Problem = Problem };
+    public ClockReport Describe() =>
+        new()
+        {
+            WallClockMs = runtime.WallClockMs,
+            Problem = Problem,
+            IsAlone = IsAlone(),
+        };
+
+    /// <summary>Serves <see cref="RpcCalls.AcceptClock"/>. Fails if most nodes share another time, which proves this clock wrong.</summary>
+    public async Task<RpcResult<EmptyMessage>> AcceptAsync()
+    {
+        if (!IsAlone() && (await SampleAsync()).Offsets is var offsets && Clock.IsOutvoted(offsets))
+            return new Fault(ErrorCode.InvalidRequest, $"The time was not accepted, because {Explain(offsets)}. Correct it with NTP.");
+        Clock.Accept();
+        SaveTime();
+        return new EmptyMessage();
+    }
 
     /// <summary>Checks the wall clock against the time of the previous process. Call it once, before the broker registers.</summary>
     public void Load()
@@ -89,18 +106,25 @@ public sealed partial class ClockMonitor(
         do
         {
             List<long> offsets = [];
-            if (!Clock.IsTrusted || (MonotonicMs - comparedMs >= ComparisonIntervalMs && !IsAlone()))
-            {
+            var (isAlone, wasTrusted, isDue) = (IsAlone(), Clock.IsTrusted, MonotonicMs - comparedMs >= ComparisonIntervalMs);
+            if (isAlone)
+                Clock.ReviewAlone();
+            else if (isDue || !wasTrusted)
                 offsets = await CompareAsync(isOverdue: MonotonicMs - trustedMs >= SilenceMsMax);
+            if (isDue || (Clock.IsTrusted && (!wasTrusted || _problem is not null)))
+            {
                 comparedMs = MonotonicMs;
-                if (Clock.RetentionMs is > 0 and var wallClockMs)
-                    file.Write(wallClockMs);
+                SaveTime();
             }
 
             if (Clock.IsTrusted)
             {
                 trustedMs = MonotonicMs;
                 Report(null);
+            }
+            else if (isAlone)
+            {
+                Report(ExplainAlone());
             }
             else if (offsets.Count > 0 || MonotonicMs - trustedMs >= SilenceMsMax)
             {
@@ -109,9 +133,26 @@ public sealed partial class ClockMonitor(
         } while (await _stop.DelayAsync(CheckInterval) != WaitOutcome.Closed);
     }
 
+    private void SaveTime()
+    {
+        if (Clock.RetentionMs is > 0 and var timeMs)
+            file.Write(timeMs);
+    }
+
     /// <summary>Updates the clock, and returns the offsets of the nodes that reported their time.</summary>
     /// <param name="isOverdue">Whether to stop waiting for fenced brokers, which may never return.</param>
     private async Task<List<long>> CompareAsync(bool isOverdue)
+    {
+        var (offsets, peerCount, responseCount) = await SampleAsync();
+        if (offsets.Count > 0)
+            Clock.Compare(offsets);
+        else if ((responseCount > 0 || (isOverdue && peerCount == 0)) && quorum.Raft.IsLeader)
+            Clock.ConfirmAssumed();
+        return offsets;
+    }
+
+    /// <summary>Returns the offsets of the nodes that reported their time, and how many unfenced brokers exist and responded.</summary>
+    private async Task<(List<long> Offsets, int PeerCount, int ResponseCount)> SampleAsync()
     {
         var peers = replication.Image.Brokers.Values.Where(broker => broker.Id != self && !broker.IsFenced).ToList();
         var nearest = peers.Select(broker => broker.Id).OrderBy(id => id.Value < self.Value).Take(PeersMax);
@@ -120,11 +161,7 @@ public sealed partial class ClockMonitor(
         if (timed.Count < 2 && await QueryControllerAsync() is { } controller && controller.Node != self)
             timed.Add(controller);
         var offsets = timed.DistinctBy(sample => sample.Node).Select(sample => sample.OffsetMs!.Value).ToList();
-        if (offsets.Count > 0)
-            Clock.Compare(offsets);
-        else if ((samples.Count > 0 || (isOverdue && peers is [])) && quorum.Raft.IsLeader)
-            Clock.ConfirmAssumed();
-        return offsets;
+        return (offsets, peers.Count, samples.Count);
     }
 
     private async Task<Sample?> QueryBrokerAsync(NodeId broker)
@@ -167,6 +204,13 @@ public sealed partial class ClockMonitor(
         return $"its clock is {skew} {(skewMs > 0 ? "ahead of" : "behind")} other nodes";
     }
 
+    private string ExplainAlone()
+    {
+        var jump = $"{new Duration(TimeSpan.FromMilliseconds(Math.Abs(Clock.SkewMs)))} {(Clock.SkewMs > 0 ? "forward" : "back")}";
+        return $"its clock has jumped {jump}{(Clock.IsAssumed ? " since it last ran" : "")}"
+            + (Clock.AcceptsAfterProbation ? ", and the new time has not lasted an hour yet" : "");
+    }
+
     private void Report(string? problem)
     {
         if (_problem is null && problem is not null)
@@ -186,15 +230,15 @@ public sealed partial class ClockMonitor(
     [LoggerMessage(
         EventId = EventIds.DeletionSuspended,
         Level = LogLevel.Warning,
-        Message = "This broker has suspended time-based retention, tombstone removal and offset expiry, because {Reason}. "
-            + "Synchronize the clocks with NTP"
+        Message = "This broker does not delete or deliver data by its wall clock, because {Reason}. "
+            + "Synchronize the clock with NTP. If its time is correct, run: logctl cluster accept-clock"
     )]
     private static partial void LogDeletionSuspended(ILogger logger, string reason);
 
     [LoggerMessage(
         EventId = EventIds.DeletionResumed,
         Level = LogLevel.Information,
-        Message = "This broker's clock agrees with the cluster again, so retention, tombstone removal and offset expiry have resumed"
+        Message = "This broker trusts its clock again, so retention, tombstone removal and offset expiry follow the wall clock"
     )]
     private static partial void LogDeletionResumed(ILogger logger);
 

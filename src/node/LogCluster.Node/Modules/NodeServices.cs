@@ -65,6 +65,8 @@ public sealed class NodeServices
         Produce = new(context, transactions.Verifier, new(metadata, Partitions, runtime), headroom, node.Live, SchemaGuard);
         Records = context;
         Owners = new(context);
+        DeletionSurvey = new(node, context.Readers, Controller, metadata);
+        Topics.BeforeDeletion = DeletionSurvey.RunAsync;
 
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
         node.Replication.UseGate(Gate);
@@ -98,6 +100,8 @@ public sealed class NodeServices
     public ControllerClient Controller { get; }
 
     public TopicService Topics { get; }
+
+    public DeletionSurvey DeletionSurvey { get; }
 
     public CoordinatorTopic OffsetsTopic { get; }
 

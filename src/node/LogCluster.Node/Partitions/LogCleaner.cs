@@ -195,7 +195,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
 
     private async Task CompactAsync(Partition partition, CompactionRange range)
     {
-        var wallClockMs = runtime.WallClockMs;
+        var wallClockMs = runtime.TimestampMs;
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
         var keysBytesMax =
@@ -204,9 +204,10 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, wallClockMs)
         {
             Damaged = partition.Faults.ReportDamage,
-            IsClockTrusted = runtime.Clock.Trusts(wallClockMs),
+            IsClockTrusted = runtime.Clock.IsTrusted && runtime.Clock.Trusts(wallClockMs),
             RetainedFromOffset = partition.FindRetainedFromOffset,
         };
+        partition.Log.Retention.AppendTimes.Preserve(wallClockMs);
         var (bytes, stepStartedAt) = (0, startedAt);
         foreach (var step in compaction.Run())
         {

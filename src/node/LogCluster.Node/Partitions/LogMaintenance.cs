@@ -101,11 +101,14 @@ public sealed partial class LogMaintenance : IDisposable
         {
             await WaitInitiallyAsync();
             _retentionRounds = new RetentionRounds(MonotonicMs, _retentionIntervalMs);
-            var wallClock = new WallClockWatch(_time);
+            var (wallClock, trustedClock) = (new WallClockWatch(_time), new WallClockWatch(_time, () => _clock.DeliveryMs));
             for (var monotonicMs = _retentionRounds.FirstMs; ; monotonicMs = MonotonicMs)
             {
                 if (wallClock.TakeStep())
-                    RescheduleAll(monotonicMs);
+                    RescheduleAll(monotonicMs, checksProducers: true);
+                // Accepting the time after a long downtime must not end the grace period of producers.
+                if (trustedClock.TakeStep())
+                    RescheduleAll(monotonicMs, checksProducers: false);
                 foreach (var partition in _changed.Drain())
                     Schedule(partition, monotonicMs);
                 while (!TryCatchUp())
@@ -161,11 +164,12 @@ public sealed partial class LogMaintenance : IDisposable
     /// <summary>
     /// Reschedules all queued partitions after a wall clock step, which invalidates retention and producer expiry deadlines.
     /// </summary>
-    private void RescheduleAll(long monotonicMs)
+    private void RescheduleAll(long monotonicMs, bool checksProducers)
     {
         foreach (var maintenance in _queue.ToList())
         {
-            maintenance.OnWallClockStepped();
+            if (checksProducers)
+                maintenance.OnWallClockStepped();
             Schedule(maintenance.Partition, monotonicMs);
         }
     }
@@ -202,7 +206,7 @@ public sealed partial class LogMaintenance : IDisposable
 
         var dueMs = monotonicMs + (long)FailureInterval.TotalMilliseconds;
         Try(maintenance.Partition.TopicPartition.ToString(), () =>
-            _recoveryPoints.IsUrgent |= maintenance.Run(monotonicMs, _time.WallClockMs(), out dueMs)
+            _recoveryPoints.IsUrgent |= maintenance.Run(monotonicMs, _clock.DeliveryMs, out dueMs)
         );
         _removals.Report(maintenance.Partition);
         Enqueue(maintenance, dueMs);

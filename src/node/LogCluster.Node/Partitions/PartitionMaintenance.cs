@@ -57,6 +57,8 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
         {
             _retentionFromMs = isSuspended ? monotonicMs + SuspendedIntervalMs : retentionRounds.AtOrAfter(monotonicMs + 1);
             deleted = partition.DeleteOldSegments(retentionMs);
+            if (clock.IsTrusted && clock.Trusts(retentionMs))
+                log.Retention.AppendTimes.CorrectFuture(retentionMs);
         }
 
         if (due.FlushMs <= monotonicMs)
@@ -93,8 +95,7 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
 
 /// <summary>
 /// The times at which retention checks the logs, as in Kafka: after <c>log.initial.task.delay.ms</c>, then every
-/// <c>log.retention.check.interval.ms</c>. Records that are too old when they arrive stay until the next round, so consumers have time to
-/// read them.
+/// <c>log.retention.check.interval.ms</c>.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)

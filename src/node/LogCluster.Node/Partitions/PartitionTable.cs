@@ -68,6 +68,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Called under the lock for each partition whose role may have changed, and for each that was closed.</summary>
     public Action<Partition>? RoleChanged { get; set; }
 
+    /// <summary>Called under the lock for each replica that was opened or created.</summary>
+    public Action<Partition>? Opened { get; set; }
+
     /// <summary>Called under the lock when the ISR of a locally led partition changes. Receives the previous ISR.</summary>
     public Action<Partition, ImmutableArray<NodeId>>? IsrChanged { get; set; }
 
@@ -372,6 +375,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         );
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
+        // A standby copies the empty batches of its source.
+        if (settings.Standby == StandbyMode.None)
+            log.SkipTo(placed.FirstOffset, new(0), WallClockMs);
         // Other replicas restore lost records, and a restore or a standby fetches them again.
         if (placed.Replicas.Length == 1 && !settings.IsHidden && settings.Standby == StandbyMode.None)
         {
@@ -398,6 +404,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         _byId[(topicId, name.Partition)] = partition;
         _byName[name] = partition;
         _sorted = new();
+        Opened?.Invoke(partition);
         return partition;
     }
 
@@ -455,7 +462,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker
             // knows that. A restart forgets which logs were created empty, so an empty one never claims to be better than the other
             // replicas.
-            var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition)) || partition.Log.LogEndOffset == 0;
+            var mayBeNew =
+                _empty.Contains((partition.TopicId, partition.TopicPartition.Partition))
+                || partition.Log.LogEndOffset <= placed.FirstOffset;
             // The leader now refills this log. After a restart, only the marker distinguishes an incomplete copy from a moved log.
             if (placed.Leader != NodeId.None && mayBeNew && !directory.IsOffline)
                 directory.MarkReplacement(partition.Log, known);

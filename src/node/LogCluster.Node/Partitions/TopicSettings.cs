@@ -50,6 +50,7 @@ public static class TopicSettings
             RetentionMs = isRestored || isCopy ? -1 : topic.RetentionMs,
             RetentionBytes = isRestored || isCopy ? -1 : topic.RetentionBytes,
             DeletesByRetention = exchange is null && system is not { IgnoresRetention: true } && topic.HasPolicy("delete"),
+            RetainsByAppendTime = node.RetentionByAppendTime,
             Compacts = compacts && !listsSegments && !isRestored,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
             MinCompactionLagMs = topic.MinCompactionLagMs,

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Authorization;
+using LogCluster.Records;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
@@ -27,6 +28,9 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
 
     public bool IsReplica => options.Replica != NodeId.None;
 
+    /// <summary>Whether the client is a Kafka consumer, which would keep its position if its topic were recreated.</summary>
+    private bool KeepsPosition => !IsReplica && options is { IsStandby: false, WantsBucketErrors: false, DetectsRecreation: false };
+
     private bool AlsoFromFollower => options.MayReadFromFollower && !IsReplica;
 
     /// <summary>
@@ -43,6 +47,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         var access = node.Authorizer.AccessOf(client);
         var isStandby = options.IsStandby && access.Allows(AclOperation.Alter, Resource.Cluster);
         TopicKey? checkedTopic = null;
+        var registeredTopic = Uuid.Zero;
         Fault? denial = null;
         (TopicKey? Topic, int Bytes) loading = default;
         foreach (var target in targets)
@@ -64,6 +69,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             var partition = target.Partition;
             if (partition is not { IsClosed: false })
                 target.Partition = partition = node.Partitions.Find(topic, target.Key.Partition);
+            if (isFirst && KeepsPosition && partition is not null && partition.TopicId != registeredTopic)
+            {
+                registeredTopic = partition.TopicId;
+                node.Readers.Add(client.Connection, partition.TopicPartition.Topic);
+            }
+
             var limitBytes = Math.Min(target.Wanted.BytesMax, bytesLeft);
             var minOneBatch = withRecords && round.TotalBytes == 0;
             if (loading.Bytes > 0 && loading.Topic != topic)
@@ -155,6 +166,11 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 AlsoFromFollower,
                 client.Caller.Principal
             );
+        if (!node.Readers.Allows(partition.TopicId, partition.TopicPartition.Partition, read.HighWatermark))
+        {
+            read.Slice?.Dispose();
+            return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
+        }
 
         // Return no records and no error, so that the consumer retries the same offset. This also applies while the object store fails,
         // because one error makes kafkajs drop the records of all other partitions.
@@ -255,7 +271,10 @@ public sealed class FetchRound(int targets) : IDisposable
         TotalBytes += read.LengthBytes;
         // Without any bytes, as under a throttle, an early response would only make the client spin.
         var hasBacklog = read.HasMore && TotalBytes > 0;
-        AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.BytesMax) : read.LengthBytes;
+        // kafkajs does not advance past an offset gap at the end of a log, so it would refetch that empty batch without a pause.
+        var isGap = read is { LengthBytes: RecordBatchLayout.HeaderSizeBytes, HasMore: false } && target.FetchOffset < read.HighWatermark;
+        if (!isGap)
+            AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.BytesMax) : read.LengthBytes;
         IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
         IsLoading |= read.Loading is not null;
 

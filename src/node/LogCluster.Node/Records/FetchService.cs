@@ -170,6 +170,9 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
     /// <summary>Whether the consumer claims to be a standby cluster; see <see cref="StandbyHold"/>.</summary>
     public bool IsStandby { get; init; }
 
+    /// <summary>Whether the consumer's protocol moves it to the start of a recreated topic; see <see cref="TopicReaders"/>.</summary>
+    public bool DetectsRecreation { get; init; }
+
     public bool UsesTopicIds { get; init; }
 
     /// <summary>Whether the fetch belongs to a session, whose later fetches can skip fully read partitions (KIP-227).</summary>

@@ -25,6 +25,8 @@ public sealed record RecordContext(
 {
     public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
 
+    public TopicReaders Readers { get; } = new(Time);
+
     /// <summary>
     /// Authorizes a client's topic operation against the current ACLs. Returns null if it is allowed, and audits a denial.
     /// </summary>

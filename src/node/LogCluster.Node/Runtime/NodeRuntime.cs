@@ -37,8 +37,8 @@ public sealed record NodeRuntime(
 
     public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
 
-    /// <summary>The time for decisions that delete records or offsets.</summary>
-    public ClusterClock Clock { get; } = new(Time);
+    /// <summary>The time for decisions that delete or deliver records, or delete offsets.</summary>
+    public required ClusterClock Clock { get; init; }
 
     /// <summary>Opens connections to the inter-broker listener.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
@@ -49,11 +49,11 @@ public sealed record NodeRuntime(
     /// <summary>Opens connections to the first listener of the controllers.</summary>
     public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());
 
-    /// <summary>The current wall-clock time in Unix milliseconds.</summary>
+    /// <summary>The current wall-clock time in Unix milliseconds. It may be wrong, so never delete or deliver by it.</summary>
     public long WallClockMs => Time.WallClockMs();
 
     /// <summary>The timestamp for new records; see <see cref="ClusterClock.TimestampOf"/>.</summary>
-    public long TimestampMs => Clock.TimestampOf(WallClockMs);
+    public long TimestampMs => Clock.TimestampMs;
 
     /// <summary>Creates a random number generator for a single owner, because generators are not thread-safe.</summary>
     public Random OwnRandom() => new(Random.Next());

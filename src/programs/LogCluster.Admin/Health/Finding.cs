@@ -123,7 +123,7 @@ public abstract record Finding
     /// </summary>
     public sealed record ClientStranded(string Host, string Listener, string GivenAddress, bool UsesGateway) : Finding;
 
-    public sealed record ClockUntrusted(NodeId Broker, string Reason) : Finding;
+    public sealed record ClockUntrusted(NodeId Broker, string Reason, bool IsAlone = false) : Finding;
 
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 

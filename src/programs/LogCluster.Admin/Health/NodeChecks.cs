@@ -143,7 +143,7 @@ public static class NodeChecks
     private static async Task<Finding?> CheckClockAsync(Cluster cluster, NodeId broker)
     {
         var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.DescribeClock, new());
-        return result.Response?.Problem is { } problem ? new Finding.ClockUntrusted(broker, problem) : null;
+        return result.Response?.Problem is { } problem ? new Finding.ClockUntrusted(broker, problem, result.Response.IsAlone) : null;
     }
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> DisksAsync(AdminClient admin, double percentMax)

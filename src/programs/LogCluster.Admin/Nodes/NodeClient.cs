@@ -20,6 +20,28 @@ public sealed class NodeClient(Cluster cluster)
         return [.. brokers.Select(broker => new BrokerState(broker.Info, broker.IsFenced, !silent.Contains(broker.Info.Id.Value)))];
     }
 
+    /// <summary>Lists the responding brokers that do not trust their wall clocks, with their times and reasons.</summary>
+    public async Task<List<(NodeId Broker, ClockReport Clock)>> FindUntrustedClocksAsync()
+    {
+        var clocks = new List<(NodeId, ClockReport)>();
+        foreach (var (broker, _, _) in (await DescribeBrokersAsync()).Where(state => state.Responds))
+        {
+            var result = await (await cluster.ConnectAsync(broker.Id)).Rpc.CallAsync(RpcCalls.DescribeClock, new());
+            result.Code.ThrowIfError($"The clock of broker {broker.Id}", result.Error?.Message);
+            if (result.Response is { Problem: not null } clock)
+                clocks.Add((broker.Id, clock));
+        }
+
+        return clocks;
+    }
+
+    /// <summary>Makes a broker trust its current wall clock time. Throws if most nodes share another time.</summary>
+    public async Task AcceptClockAsync(NodeId broker)
+    {
+        var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.AcceptClock, new());
+        result.Code.ThrowIfError($"The clock of broker {broker}", result.Error?.Message);
+    }
+
     /// <summary>Lists the registered brokers by id, without connecting to them.</summary>
     public async Task<IReadOnlyList<(BrokerInfo Info, bool IsFenced)>> RegisteredBrokersAsync()
     {

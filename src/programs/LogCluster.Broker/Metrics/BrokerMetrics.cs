@@ -147,7 +147,7 @@ public sealed class BrokerMetrics
             "logcluster.clock.untrusted",
             () => clock.Problem is null ? 0 : 1,
             null,
-            "1 while this broker suspends deletion by time, because other nodes do not confirm its clock."
+            "1 while this broker does not trust its wall clock, because it has jumped or other nodes do not confirm it."
         );
 
     internal void Observe(LogCleaner cleaner) =>

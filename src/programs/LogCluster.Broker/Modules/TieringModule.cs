@@ -98,7 +98,17 @@ internal sealed class TieringPart : INodePart, IDisposable
         var logger = runtime.Logging.Of(LogArea.Storage);
         _identity = new(_node.Self, _bucket, catalog, services.Controller, _node.Live, runtime);
         _manager = new(
-            new(_node.Self, _bucket, _identity, catalog, _cache, _node.InjectedOr(TieringRules.Default), runtime.Time, logger),
+            new(
+                _node.Self,
+                _bucket,
+                _identity,
+                catalog,
+                _cache,
+                _node.InjectedOr(TieringRules.Default),
+                runtime.Time,
+                runtime.Clock,
+                logger
+            ),
             _node.Partitions,
             services.Metadata,
             router,

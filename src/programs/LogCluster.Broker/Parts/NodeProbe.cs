@@ -77,9 +77,6 @@ internal sealed record NodeProbe
     /// <summary>Injects bugs into the node layer.</summary>
     public NodeFailpoints Node { get; init; } = NodeFailpoints.None;
 
-    /// <summary>Injects a bug: the node deletes by its wall clock, whatever the other nodes report.</summary>
-    public bool TrustsOwnClock { get; init; }
-
     /// <summary>Injects bugs into backups.</summary>
     public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
 

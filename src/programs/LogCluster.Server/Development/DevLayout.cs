@@ -67,12 +67,15 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
     /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
+        // The clock of a laptop jumps whenever it wakes up, and delays and TTLs should continue at once.
+        const string trustedClock = "logcluster.clock.trusted=true";
         if (NodeCount == 1)
-            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. ListenersOf(id)];
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", trustedClock, ConsoleOf(id), .. ListenersOf(id)];
         return
         [
             $"node.id={id}",
             $"log.dirs={DataOf(id)}",
+            trustedClock,
             ConsoleOf(id),
             .. ListenersOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",

@@ -1,6 +1,6 @@
 namespace LogCluster.Storage;
 
-/// <summary>Handles records whose files had vanished or been shortened when the log was opened.</summary>
+/// <summary>Handles the offsets of records that a log has lost: because its files were damaged, or its topic was recreated.</summary>
 public static class LostRecords
 {
     /// <summary>Returns the log start offset while the oldest segments are missing, until they are repaired; otherwise null.</summary>
@@ -16,17 +16,28 @@ public static class LostRecords
         var count = log.RecoveryReport.FlushedEndOffset - log.LogEndOffset;
         if (count is <= 0 or > int.MaxValue)
             return 0;
-        using var empty = new RecordBatchBuilder
-        {
-            BaseOffset = log.LogEndOffset,
-            LastOffset = log.RecoveryReport.FlushedEndOffset - 1,
-            LeaderEpoch = epoch,
-            MaxTimestampMs = -1,
-        };
-        if (log.AppendAsFollower(empty.Build(), wallClockMs) is { Succeeded: false, Error: var error })
-            throw new IOException($"The lost offsets of {log.Partition} could not be skipped: {error}");
+        log.SkipTo(log.RecoveryReport.FlushedEndOffset, epoch, wallClockMs);
         log.Flush();
         log.RecoveryReport.HasSkippedOffsets = true;
         return count;
+    }
+
+    /// <summary>
+    /// Fills the log up to an offset with empty batches, which are the same on every replica. Throws <see cref="IOException"/>.
+    /// </summary>
+    public static void SkipTo(this PartitionLog log, long offset, LeaderEpoch epoch, long wallClockMs)
+    {
+        while (log.LogEndOffset < offset)
+        {
+            using var empty = new RecordBatchBuilder
+            {
+                BaseOffset = log.LogEndOffset,
+                LastOffset = Math.Min(offset, log.LogEndOffset + int.MaxValue) - 1,
+                LeaderEpoch = epoch,
+                MaxTimestampMs = -1,
+            };
+            if (log.AppendAsFollower(empty.Build(), wallClockMs) is { Succeeded: false, Error: var error })
+                throw new IOException($"The lost offsets of {log.Partition} could not be skipped: {error}");
+        }
     }
 }

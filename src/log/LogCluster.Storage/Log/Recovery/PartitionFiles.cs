@@ -8,6 +8,7 @@ internal sealed class PartitionFiles
 {
     private static readonly string[] NamesWithoutOffset =
     [
+        AppendTimes.FileName,
         CompactionMarkFile.FileName,
         GaplessRange.FileName,
         LeaderEpochCheckpoint.FileName,

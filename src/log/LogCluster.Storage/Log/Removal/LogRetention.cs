@@ -7,7 +7,9 @@ public sealed class LogRetention
 {
     private readonly LocalLog _log;
 
-    internal LogRetention(LocalLog log) => _log = log;
+    internal LogRetention(LocalLog log) => (_log, AppendTimes) = (log, new(log));
+
+    public AppendTimes AppendTimes { get; }
 
     public RemovalNotes Removals { get; } = new();
 
@@ -60,6 +62,7 @@ public sealed class LogRetention
             _log.CheckUsable();
             var count = RetentionPolicy.CountDeletable(
                 _log.View,
+                AppendTimes,
                 _log.Config with
                 {
                     DeletesByRetention = true,
@@ -97,7 +100,7 @@ public sealed class LogRetention
     private int CountDeletable(long highWatermark, long wallClockMs, bool isShortOfSpace, long? confirmedEndOffset = null)
     {
         if (_log.Config.Tier is not { } tier)
-            return RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
+            return RetentionPolicy.CountDeletable(_log.View, AppendTimes, _log.Config, highWatermark, wallClockMs);
         var inForce = isShortOfSpace ? tier with { LocalRetentionBytes = 0 } : tier;
         var copiedEndOffset = Math.Min(_log.CopiedEndOffset, confirmedEndOffset ?? _log.Remote?.ConfirmedEndOffset ?? long.MaxValue);
         return RetentionPolicy.CountEvictable(_log.View, inForce, copiedEndOffset, highWatermark, wallClockMs);
@@ -154,7 +157,7 @@ public sealed class LogRetention
         var (view, removals) = (_log.View, new List<RecordRemoval>());
         for (var index = 0; index < segmentCount; index++)
         {
-            var isOld = _log.Config.RetentionMs >= 0 && wallClockMs - view.NewestMsOf(index) > _log.Config.RetentionMs;
+            var isOld = RetentionPolicy.IsExpired(view, index, AppendTimes, _log.Config, wallClockMs);
             removals.Add(
                 new(
                     isOld ? RemovalCause.Time : RemovalCause.Size,

@@ -15,13 +15,12 @@ internal static class RetentionPolicy
     /// Returns how many of the oldest segments one step may delete, up to the high watermark. The count includes the active segment if all
     /// its batches are expired or below the log start offset; the log must then roll first.
     /// </summary>
-    public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long wallClockMs)
+    public static int CountDeletable(LogView view, AppendTimes appends, LogConfig config, long highWatermark, long wallClockMs)
     {
         var count = 0;
         if (config.DeletesByRetention && config.RetentionMs >= 0)
             count = CountWhile(view, 0, highWatermark, index =>
-                wallClockMs - view.NewestMsOf(index) > config.RetentionMs
-                && wallClockMs - ConfirmedLastUseMs(view, index) > config.RetentionMs
+                IsExpired(view, index, appends, config, wallClockMs) && wallClockMs - ConfirmedLastUseMs(view, index) > config.RetentionMs
             );
         if (config.DeletesByRetention && config.RetentionBytes >= 0)
         {
@@ -33,7 +32,16 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// Returns the time at which the oldest segment becomes deletable, or <see cref="MaintenanceDeadlines.Never"/>. Returns 0 if the size
+    /// Returns whether a segment exceeds <c>retention.ms</c>. Producers choose the timestamps, so old timestamps alone would delete a
+    /// backfill minutes after its acknowledgement.
+    /// </summary>
+    public static bool IsExpired(LogView view, int index, AppendTimes appends, LogConfig config, long wallClockMs) =>
+        config.RetentionMs >= 0
+        && wallClockMs - view.NewestMsOf(index) > config.RetentionMs
+        && (!config.RetainsByAppendTime || wallClockMs - appends.LastOf(view, index) > config.RetentionMs);
+
+    /// <summary>
+    /// Returns the time at which the oldest segment's timestamps expire, or <see cref="MaintenanceDeadlines.Never"/>. Returns 0 if the size
     /// limit or log start offset already allows deletion.
     /// </summary>
     public static long DueMs(LogView view, LogConfig config)

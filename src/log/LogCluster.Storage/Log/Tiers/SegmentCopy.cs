@@ -32,6 +32,7 @@ public sealed class SegmentCopy : IDisposable
         _segment = view.Segments[index];
         EndOffset = view.EndOffsetOf(index);
         MaxTimestampMs = RetentionPolicy.ConfirmedLastUseMs(view, index);
+        LastAppendMs = log.Retention.AppendTimes.LastOf(view, index);
         History = [.. epochs.Where(entry => entry.StartOffset < EndOffset)];
         Aborted = [.. _segment.Transactions.Entries];
 
@@ -52,6 +53,9 @@ public sealed class SegmentCopy : IDisposable
 
     /// <summary>The segment's largest timestamp, or the time of its last append if no batch has one.</summary>
     public long MaxTimestampMs { get; }
+
+    /// <summary>The wall clock time at which the segment's last record was first appended.</summary>
+    public long LastAppendMs { get; }
 
     /// <summary>The leader epochs of the log up to the end of this segment.</summary>
     public IReadOnlyList<EpochStart> History { get; }

@@ -80,6 +80,7 @@ internal static class RestoreCommand
             Description = "Do not restore users, ACLs and quotas, even into an empty cluster.",
         };
         var skipDamaged = new Option<bool>("--skip-damaged") { Description = "Restore around damaged objects, and list the offset gaps." };
+        var gap = StandbyCommands.OffsetGapOption();
         var ignoreSpace = new Option<bool>("--ignore-disk-space")
         {
             Description = "Start even if the estimated size exceeds the free disk space.",
@@ -104,6 +105,7 @@ internal static class RestoreCommand
                 options.AllowUnauthenticated,
                 skipDamaged,
                 ignoreSpace,
+                gap,
                 execute,
             ])
         )
@@ -128,6 +130,7 @@ internal static class RestoreCommand
                 AllowsUnauthenticated = context.Get(options.AllowUnauthenticated),
                 SkipsDamage = context.Get(skipDamaged),
                 IgnoresDiskSpace = context.Get(ignoreSpace),
+                OffsetGap = context.Get(gap) ?? OffsetGaps.Default,
                 BytesPerSecond = options.RateOf(context),
                 ReplicationFactor = context.Get(replicas) ?? -1,
                 WithUsers = (sbyte)(

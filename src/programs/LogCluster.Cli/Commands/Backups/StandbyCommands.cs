@@ -132,10 +132,18 @@ internal static class StandbyCommands
         );
     }
 
+    /// <summary>Creates the option that a failover and a restore share.</summary>
+    public static Option<int?> OffsetGapOption() =>
+        Parameter.WithValue<int?>(
+            "--offset-gap",
+            "N",
+            "Skip N offsets where the source may have written more, so that no offset is reused. Default: one billion."
+        );
+
     private static LogctlCommand Failover(CommonOptions common)
     {
         var force = Force("Promote although the source still accepts writes, as in a drill, or without a sync point.");
-        var gap = Parameter.WithValue<int?>("--offset-gap", "N", "Leave N offsets unused, for consumers that cannot detect lost records.");
+        var gap = OffsetGapOption();
         var command = new LogctlCommand(
             "failover",
             "Promote this cluster from its last sync point, without the source.",
@@ -153,7 +161,7 @@ internal static class StandbyCommands
                 {
                     Command = StandbyCommand.Failover,
                     Force = context.Get(force),
-                    OffsetGap = context.Get(gap) ?? 0,
+                    OffsetGap = context.Get(gap) ?? OffsetGaps.Default,
                 },
             StandbyOutput.ShowPromotion
         );

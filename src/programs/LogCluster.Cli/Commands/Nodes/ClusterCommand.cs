@@ -26,6 +26,7 @@ internal static class ClusterCommand
             ClusterForgetCommand.Create(common).WithConfirmation(),
             ClusterFinalizeCommand.Create(common),
             ClusterAdoptStoreCommand.Create(common),
+            ClusterAcceptClockCommand.Create(common),
         };
 }
 

@@ -1,0 +1,136 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Health;
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Broker.Tests.Lifecycle;
+
+/// <summary>A single node has no peers to confirm its wall clock, and compares it with its monotonic clock.</summary>
+public sealed class LoneClockTests
+{
+    private static readonly TimeSpan Month = TimeSpan.FromDays(30);
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_jump_deletes_nothing_until_an_operator_accepts_it(bool restarts)
+    {
+        using var trial = Jumped(Month, restarts);
+        trial.Cluster.Run(async () =>
+        {
+            using var admin = trial.Cluster.OpenAdmin(1);
+            Assert.False(await IsDeletedAsync(trial));
+            var finding = Assert.IsType<Finding.ClockUntrusted>(Assert.Single((await NodeChecks.ClocksAsync(admin.Cluster)).Problems));
+            Assert.True(finding.IsAlone);
+            Assert.Equal(restarts, finding.Reason.Contains("since it last ran", StringComparison.Ordinal));
+
+            await admin.Nodes.AcceptClockAsync(Assert.Single(await admin.Nodes.FindUntrustedClocksAsync()).Broker);
+
+            Assert.True(await IsDeletedAsync(trial));
+            Assert.Empty((await NodeChecks.ClocksAsync(admin.Cluster)).Problems);
+        });
+    }
+
+    [Theory]
+    [InlineData(30 * 24, false, false)]
+    [InlineData(30 * 24, true, true)]
+    [InlineData(12, false, true)]
+    public void After_an_hour_only_a_large_step_of_a_running_node_remains_untrusted(int hours, bool restarts, bool isAccepted)
+    {
+        using var trial = Jumped(TimeSpan.FromHours(hours), restarts);
+        trial.Cluster.World.RunFor(TimeSpan.FromMinutes(58));
+        trial.Cluster.Run(async () => Assert.False(await IsDeletedAsync(trial)));
+        trial.Cluster.World.RunFor(TimeSpan.FromMinutes(3));
+        trial.Cluster.Run(async () => Assert.Equal(isAccepted, await IsDeletedAsync(trial)));
+    }
+
+    [Theory]
+    [InlineData(12, "false")]
+    [InlineData(30 * 24, "true")]
+    public void A_plausible_downtime_or_a_trusted_clock_needs_no_wait(int hours, string isTrusted)
+    {
+        using var trial = Jumped(TimeSpan.FromHours(hours), restarts: true, ("logcluster.clock.trusted", isTrusted));
+        trial.Cluster.Run(async () => Assert.True(await IsDeletedAsync(trial)));
+    }
+
+    [Fact]
+    public void Retention_follows_the_monotonic_clock_after_a_step()
+    {
+        using var trial = Jumped(Month, restarts: false);
+        trial.Change(ConfigResource.TopicType, Trial.Topic, "retention.ms", "30000");
+        trial.Cluster.Run(async () =>
+        {
+            Assert.False(await IsDeletedAsync(trial));
+            await trial.WaitAsync(30);
+            Assert.True(await IsDeletedAsync(trial));
+        });
+    }
+
+    [Fact]
+    public void Message_TTLs_follow_the_monotonic_clock_after_a_step()
+    {
+        using var cluster = TestCluster.Combined(1, AmqpNodes.Listener);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("jobs", new() { ["x-message-ttl"] = 20_000 });
+            await channel.FillAsync("jobs", "a", "b");
+            cluster.Machine(1).ClockSkew = Month;
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.NotNull(await channel.GetAsync("jobs", noAck: true));
+            await cluster.Delay(TimeSpan.FromSeconds(15));
+            Assert.Null(await channel.GetAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_step_delivers_no_delayed_record_early_and_withholds_none()
+    {
+        using var node = new MessageBroker();
+        node.Create("t");
+        node.Create("x", ("exchange.type", "fanout"), ("exchange.bindings", "t"), ("exchange.delay.ms", "60000"));
+        node.Produce("x", new TextRecord("k", "v"));
+        node.Broker.Machine.ClockSkew = Month;
+        node.Wait(50);
+        Assert.Empty(node.Read("t"));
+        node.Wait(15);
+        Assert.Single(node.Read("t"));
+    }
+
+    [Fact]
+    public void A_time_that_most_nodes_contradict_cannot_be_accepted()
+    {
+        using var trial = new Trial([1, 2, 3], []);
+        trial.Cluster.Run(async () =>
+        {
+            await trial.PutAsync();
+            trial.Machine.ClockSkew = Month;
+            using var admin = trial.Cluster.OpenAdmin(1);
+            var refusal = await Assert.ThrowsAnyAsync<AdminException>(() => admin.Nodes.AcceptClockAsync(new NodeId(1)));
+            Assert.Contains("ahead of other nodes", refusal.Message, StringComparison.Ordinal);
+            Assert.False(await IsDeletedAsync(trial));
+        });
+    }
+
+    /// <summary>Returns a node with one record and a retention of ten hours, whose clock has just jumped.</summary>
+    private static Trial Jumped(TimeSpan step, bool restarts, params (string Key, string Value)[] config)
+    {
+        var trial = new Trial([1], config, ("retention.ms", "36000000"));
+        trial.Observe(async _ => await trial.PutAsync());
+        if (restarts)
+            trial.Cluster.Stop(1);
+        trial.Machine.ClockSkew = step;
+        if (restarts)
+            trial.Cluster.Start(1);
+        return trial;
+    }
+
+    private static async Task<bool> IsDeletedAsync(Trial trial)
+    {
+        await trial.WaitAsync(5);
+        return (await trial.FetchAsync(1)).LogStartOffset == 1;
+    }
+}
