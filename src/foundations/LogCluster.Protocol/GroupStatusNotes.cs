@@ -49,17 +49,33 @@ public static class GroupStatusNotes
             StillSinceMs = status.StillSinceMs ?? -1,
             ReadPerSecond = status.ReadPerSecond ?? -1,
             WrittenPerSecond = status.WrittenPerSecond ?? -1,
+            Assumed = status.Sample.Lag.Assumed ?? -1,
+            HoleCount = status.Sample.Lag.HoleCount,
+            SkippedFromOffset = status.Sample.Lag.Skipped?.FromOffset ?? 0,
+            SkippedEndOffset = status.Sample.Lag.Skipped?.EndOffset ?? 0,
         };
 
-    private static PartitionStatus StatusOf(GroupNotes.Evidence note)
+    /// <summary>Converts a partition's lag from its wire form.</summary>
+    public static PartitionLag ToLag(this GroupNotes.Evidence note)
     {
         var whole = PartitionLag.Of(
             new(note.Topic, note.Partition),
             Known(note.Committed),
             Known(note.LogStartOffset),
-            Known(note.EndOffset)
+            Known(note.EndOffset),
+            Known(note.Assumed)
         );
-        var lag = whole.Without(whole.Records - note.Records ?? 0) with { LagSeconds = Known(note.LagSeconds) };
+        return whole.Without(whole.Records - note.Records - note.HoleCount ?? 0).AtMost(Known(note.Records)) with
+        {
+            LagSeconds = Known(note.LagSeconds),
+            MissedCount = Math.Max(whole.MissedCount, note.LostCount),
+            Skipped = note.SkippedEndOffset > note.SkippedFromOffset ? new(note.SkippedFromOffset, note.SkippedEndOffset) : null,
+        };
+    }
+
+    private static PartitionStatus StatusOf(GroupNotes.Evidence note)
+    {
+        var lag = note.ToLag();
         var sample = new PartitionSample(lag, note.LogStartOffset, note.LastStableOffset) { WaitingCount = Known(note.WaitingCount) };
         return new(sample, ConditionOf(note.Condition), note.MemberId is null ? null : new(note.MemberId, note.Client, [sample.Id]))
         {

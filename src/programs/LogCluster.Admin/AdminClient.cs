@@ -40,8 +40,8 @@ public sealed class AdminClient : IDisposable
         Groups = new(Cluster, Commits);
         Transactions = new(Cluster, Offsets, Commits, Groups);
         OpenTransactions = new(Cluster, Transactions);
-        Lag = new(Cluster, Groups, Commits, Offsets);
         Notes = new(Cluster);
+        Lag = new(Cluster, Groups, Commits, Offsets, Notes);
         Backups = new(Cluster);
         Registry = access.Registry is { } other ? new(other) : RegistryClient.Of(Cluster);
         Schemas = new(Registry, access.Time);

@@ -98,7 +98,15 @@ internal sealed class BrokerService : IDisposable
         _server = services.Listeners.Open(apis.WithGateway(table, _metrics?.Gateway), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter, services.Metadata);
-        _sampler = new(replicas.Groups.Coordinator, services.ShareProgress.Required, services.Metadata, replicas.Live, ends, runtime.Time);
+        _sampler = new(
+            replicas.Groups.Coordinator,
+            services.ShareProgress.Required,
+            services.Metadata,
+            replicas.Live,
+            ends,
+            runtime.Time,
+            runtime.Logging.Of(LogArea.Groups)
+        );
         Groups = new GroupReports(replicas.Groups.Coordinator, _sampler, replicas.Groups.Monitor);
     }
 

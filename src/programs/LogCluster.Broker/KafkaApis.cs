@@ -181,7 +181,13 @@ internal sealed class KafkaApis(
             new ShareGroupDescribeHandler(queues.Groups, share),
             new ShareFetchHandler(_queues.Sessions, share, _advertised),
             new ShareAcknowledgeHandler(_queues.Sessions, share, _advertised),
-            new DescribeShareGroupOffsetsHandler(queues, share, new EndOffsets(replicas.Partitions, queues.Services.Router), _metadata),
+            new DescribeShareGroupOffsetsHandler(
+                queues,
+                share,
+                new EndOffsets(replicas.Partitions, queues.Services.Router),
+                _metadata,
+                runtime.Time
+            ),
             new AlterShareGroupOffsetsHandler(queues, share, _queues.StateTopic, _metadata),
             new DeleteShareGroupOffsetsHandler(queues, share, _metadata),
             .. ShareStateApis.Of(queues.Coordinator),

@@ -102,6 +102,12 @@ public sealed record GroupStatusText(string Sentence, string? Next)
                 $"has committed offset {lag.Committed} in {place}, beyond its end at {lag.EndOffset}",
                 $"offsets reset {selected} --to latest"
             ),
+            Condition.LostRecords
+                when all.Select(one => one.Sample.Lag).Where(one => one.Skipped is not null).ToList() is [var first, ..] jumped => (
+                $"has skipped up to {Records(jumped.Sum(one => one.Skipped!.Count))} that the log still contains in {first.Partition}"
+                    + $"{(jumped.Count > 1 ? $" (and {jumped.Count - 1} more)" : "")}: its position was deleted, and it jumped to the end",
+                $"offsets reset {name} --topic {first.Partition.Topic}:{first.Partition.Partition} --to {first.Skipped!.FromOffset}"
+            ),
             Condition.LostRecords => (
                 $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before the group read them",
                 lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"

@@ -188,6 +188,24 @@ public sealed class AmqpQueueTests : IDisposable
         });
 
     [Fact]
+    public void The_queue_depth_counts_no_transaction_marker()
+    {
+        _broker.Run(kafka => kafka.CreateTopicAsync("orders"));
+        _broker.RunAmqp(channel => channel.DeclareAsync("jobs", new() { ["x-topic"] = "orders" }));
+        _broker.Run(async kafka =>
+        {
+            var producer = await kafka.InitAsync("writer");
+            for (var i = 0; i < 5; i++)
+            {
+                await kafka.CallAsync(TransactionRequests.Produce(12, producer, "orders", default, "v"), 12);
+                var ended = await kafka.CallAsync(TransactionRequests.End(producer), TransactionRequests.EndVersion);
+                producer = producer with { ProducerEpoch = ended.ProducerEpoch };
+            }
+        });
+        _broker.RunAmqp(async channel => Assert.Equal(5, await channel.CountAsync("jobs")));
+    }
+
+    [Fact]
     public void A_transaction_for_one_queue_publishes_all_its_messages_or_none()
     {
         _broker.Run(kafka => kafka.CreateTopicAsync("narrow", configs: ("max.message.bytes", "500")));

@@ -20,7 +20,7 @@ public sealed class ClockSkewTests
     public void Records_and_offsets_expire_only_when_the_other_nodes_share_the_step(int nodeCount, bool restarts)
     {
         int[] nodes = [.. Enumerable.Range(1, nodeCount)];
-        using var trial = new Trial(nodes, [("offsets.retention.check.interval.ms", "500")]);
+        using var trial = new Trial(nodes, [("offsets.retention.check.interval.ms", "500"), ("offsets.retention.minutes", "10080")]);
         var cluster = trial.Cluster;
         cluster.Run(1, async connection =>
         {
@@ -117,7 +117,11 @@ public sealed class ClockSkewTests
     [Fact]
     public void Records_and_offsets_that_a_slow_clock_has_stored_survive_its_correction()
     {
-        using var trial = new Trial([1, 2], [("offsets.retention.check.interval.ms", "500")], ("message.timestamp.type", "LogAppendTime"));
+        using var trial = new Trial(
+            [1, 2],
+            [("offsets.retention.check.interval.ms", "500"), ("offsets.retention.minutes", "10080")],
+            ("message.timestamp.type", "LogAppendTime")
+        );
         trial.Cluster.Run(1, async connection =>
         {
             await CreateOffsetsTopicAsync(trial, connection);

@@ -33,7 +33,7 @@ public sealed class ResourceLeakTests
         ["compacted topic"] = ([], Topic(("cleanup.policy", "compact"), ("segment.ms", "1000"))),
         ["tiered topic"] = (["RemoteLog", "RemotePartition"], Topic(("remote.storage.enable", "true"), ("segment.ms", "1000"))),
         ["exchange topic"] = ([], Topic(("exchange.type", "fanout"), ("exchange.bindings", Worker.Topic))),
-        ["classic group"] = (["GroupMetadata", "OffsetCommit", "LegacyOffsetCommit", "OffsetChange"], ClassicGroup),
+        ["classic group"] = (["GroupMetadata", "OffsetCommit", "LegacyOffsetCommit", "OffsetChange", "FirstRead"], ClassicGroup),
         ["consumer group"] = (["ConsumerGroup"], ConsumerGroup),
         ["streams group"] = (["StreamsGroup"], StreamsGroup),
         ["share group"] = (["ShareGroup", "ShareSnapshot", "ShareUpdate"], ShareGroup),

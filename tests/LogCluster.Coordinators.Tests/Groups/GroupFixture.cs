@@ -1,6 +1,8 @@
 using System.Text;
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -18,16 +20,26 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
 
     private readonly GroupSettings _settings;
 
-    public GroupFixture(GroupSettings? settings = null)
+    public GroupFixture(GroupSettings? settings = null, MemoryBudget? memory = null)
         : base(seed: 11)
     {
         _settings = settings ?? new GroupSettings();
+        Memory = memory;
         Begin();
     }
 
     public MetadataImage Image { get; set; } = MetadataImage.Empty;
 
     public NodeConfig Config { get; set; } = NodeConfig.Defaults;
+
+    public MemoryBudget? Memory { get; }
+
+    public List<IdleGroup> Evicted { get; } = [];
+
+    public void OnEvicted(IReadOnlyList<IdleGroup> groups) => Evicted.AddRange(groups);
+
+    /// <summary>Moves the wall clock ahead.</summary>
+    public void Skip(TimeSpan time) => Node.ClockSkew += time;
 
     protected override GroupCoordinator Create() => new(_settings, this, Node.Time, Node.Random);
 
@@ -176,7 +188,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
     /// <summary>Returns -1 when there is no committed offset.</summary>
     public long Committed(string topic = "t", string group = GroupName, Uuid topicId = default) =>
         Call(coordinator =>
-            coordinator.FetchOffsetsAsync(
+            coordinator.Offsets.FetchAsync(
                 group,
                 [
                     new()

@@ -154,9 +154,9 @@ public sealed class OffsetsTests
     {
         _groups.Log.CommitsAtOnce = false;
         _ = _groups.BeginCommit(5);
-        var fetched = _groups.Begin(coordinator => coordinator.FetchOffsetsAsync(GroupName, topics: null, requireStable: true));
+        var fetched = _groups.Begin(coordinator => coordinator.Offsets.ListAsync(GroupName, requireStable: true).AsTask());
         _groups.Pass((int)new GroupSettings().CommitTimeout.TotalMilliseconds);
-        Assert.Equal(ErrorCode.CoordinatorLoadInProgress, Result(fetched).ErrorCode);
+        Assert.Equal(ErrorCode.CoordinatorLoadInProgress, Result(fetched).Error);
     }
 
     [Fact]

@@ -63,7 +63,7 @@ public sealed class TransactionalCommitsTests
     private ErrorCode StableError(string topic = "t") =>
         _groups
             .Call(coordinator =>
-                coordinator.FetchOffsetsAsync(GroupName, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)
+                coordinator.Offsets.FetchAsync(GroupName, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)
             )
             .Topics.Single()
             .Partitions.Single()

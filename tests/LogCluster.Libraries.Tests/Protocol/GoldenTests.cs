@@ -43,6 +43,8 @@ public sealed class GoldenTests
             typeof(TrafficReport),
             typeof(OffsetChangeKey),
             typeof(OffsetChangeValue),
+            typeof(FirstReadKey),
+            typeof(FirstReadValue),
             typeof(RocketMqGroup),
             typeof(RocketMqMemberData),
             typeof(MemberReport),

@@ -32,6 +32,7 @@ internal static class LoggedState
         "PendingMembers",
         nameof(Group.RecentResets),
         nameof(Group.LostTopics),
+        nameof(Group.FirstFetch),
         nameof(ModernGroup.Activity),
         nameof(ConsumerGroup.Resolver),
         nameof(ShareGroup.Changes),
@@ -48,6 +49,11 @@ internal static class LoggedState
             // An entry without offsets says no more than a missing one.
             if (entry.Offsets.SizeBytes != 0 || entry.Offsets.Topics.Any())
                 fields.Add($"offsets of {entry.Id}", entry.Offsets);
+            foreach (var (topic, read) in entry.FirstReads)
+                fields.Add(
+                    $"first read of {topic} by {entry.Id}",
+                    $"{read.TopicId} {read.RecordOffset} {string.Join(' ', read.Partitions)}"
+                );
             fields.Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
             var liveState = (live.Find(entry.Id)?.Group as ClassicGroup)?.State;
             var isRebalancing = liveState is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;

@@ -29,6 +29,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
             [.. StorageBugList.All.Select(bug => bug.Name)]
         ),
         new("groups", GroupScenario.Run, [.. GroupBugList.Names]),
+        new("positions", PositionScenario.Run, [.. PositionScenario.Bugs]),
         new("consumers", ConsumerScenario.Run, [.. InjectedMemberBugs.Names]),
         new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
         new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),

@@ -10,6 +10,9 @@ internal sealed class OffsetLedger(ClusterHistory history)
 {
     public const long None = -1;
 
+    /// <summary>Commits begin above all logs. A lower offset is the log start offset, which a group may get without a commit.</summary>
+    private const long FirstOffset = 1_000_000;
+
     /// <summary>Producers name one of so many members that joined last.</summary>
     private const int RecentMembersMax = 3;
 
@@ -20,7 +23,7 @@ internal sealed class OffsetLedger(ClusterHistory history)
     /// <param name="transaction">Null outside of transactions.</param>
     public OffsetWrite Begin(string group, TimeSpan now, SentTransaction? transaction, bool deletes = false)
     {
-        var write = new OffsetWrite(group, deletes ? None : _writes.Count, now, transaction);
+        var write = new OffsetWrite(group, deletes ? None : FirstOffset + _writes.Count, now, transaction);
         _writes.Add(write);
         return write;
     }
@@ -29,6 +32,7 @@ internal sealed class OffsetLedger(ClusterHistory history)
     /// <param name="sentAt">When the request was sent.</param>
     public void OnRead(string group, long offset, TimeSpan sentAt)
     {
+        offset = offset < FirstOffset ? None : offset;
         var writes = _writes.FindAll(write => write.Group == group);
         // An offset that expires leaves none, and is then replaced like any other.
         var sources = writes.FindAll(write => write.Offset == offset || (offset == None && write.Expires));

@@ -372,7 +372,7 @@ public sealed class SharePartition : IOffsetWaiter
                 ? Math.Max(0, _services.Runtime.Clock.DeliveryMs - writtenMs)
                 : 0;
             return new QueueFigures(
-                window.ReadyCount + undecided,
+                QueueDepth.CountReady(window, Source, _services.Time) + undecided,
                 window.AcquiredCount,
                 window.WaitingCount,
                 window.Dead.TotalCount,

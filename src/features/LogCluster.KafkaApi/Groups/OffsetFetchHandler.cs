@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
@@ -13,7 +14,8 @@ namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
 /// Handles OffsetFetch 1-10: returns committed offsets, or -1 if none exists. A null topic list selects all topics (v2+). Later versions
-/// add stable offsets (v7, KIP-447), multiple groups (v8, KIP-709) and topic ids (v10, KIP-516).
+/// add stable offsets (v7, KIP-447), multiple groups (v8, KIP-709) and topic ids (v10, KIP-516). For named partitions, the result is the
+/// offset at which a consumer continues; see <see cref="OffsetService"/>.
 /// </summary>
 public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata, TimeProvider time)
     : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
@@ -40,8 +42,10 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     protected override async ValueTask<OffsetFetchResponse?> HandleAsync(OffsetFetchRequest request, RequestContext context)
     {
         if (context.Version < SeveralGroupsVersion)
-            return await FetchOneAsync(request, context);
-        var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context));
+            return await (request.Topics is null ? ListOneAsync(request, context) : FetchOneAsync(request, context));
+        var running = request.Groups.Select(group =>
+            group.Topics is null ? ListAsync(group, request, context) : FetchAllowedAsync(group, request.RequireStable, context)
+        );
         var response = new OffsetFetchResponse { Groups = await running.InOrderAsync() };
         if (request.WantsNotes)
         {
@@ -51,12 +55,6 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
             context.Usage?.Charge(time.GetElapsedTime(startedAt));
         }
 
-        foreach (
-            var partition in request.WantsCommitTimes
-                ? []
-                : response.Groups.SelectMany(group => group.Topics).SelectMany(topic => topic.Partitions)
-        )
-            partition.CommitTimestamp = -1;
         return response;
     }
 
@@ -77,20 +75,69 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         }
     }
 
-    private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)
+    /// <summary>Lists all stored offsets of a group, before version 8.</summary>
+    private async ValueTask<OffsetFetchResponse> ListOneAsync(OffsetFetchRequest request, RequestContext context)
     {
-        var topics = request.Topics?.Select(topic => new OffsetFetchRequest.OffsetFetchRequestTopics
+        if (context.Access.CheckGroupDescription(request.GroupId) is { } fault)
+            return new() { ErrorCode = fault.Code };
+        var listing = await groups.Offsets.ListAsync(request.GroupId, request.RequireStable);
+        var response = new OffsetFetchResponse { ErrorCode = listing.Error, Topics = new(listing.Topics.Length) };
+        foreach (var topic in listing.Topics)
+        {
+            if (IsListed(topic, context))
+                response.Topics.Add(new() { Name = topic.Name, Partitions = topic.SingleGroupResults() });
+        }
+
+        return response;
+    }
+
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> ListAsync(
+        OffsetFetchRequest.OffsetFetchRequestGroup group,
+        OffsetFetchRequest request,
+        RequestContext context
+    )
+    {
+        if (context.Access.CheckGroupDescription(group.GroupId) is { } fault)
+            return new() { GroupId = group.GroupId, ErrorCode = fault.Code };
+        var listing = await groups.Offsets.ListAsync(group.GroupId, request.RequireStable, group.MemberId, group.MemberEpoch);
+        var result = new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = group.GroupId, ErrorCode = listing.Error };
+        foreach (var topic in listing.Topics)
+        {
+            // A deleted topic has no id any more.
+            var id = context.Version >= TopicIdVersion ? metadata.Current.FindTopic(topic.Name)?.Id : Uuid.Zero;
+            if (id is not null && IsListed(topic, context))
+                result.Topics.Add(
+                    new()
+                    {
+                        Name = topic.Name,
+                        TopicId = id.Value,
+                        Partitions = topic.Results(request.WantsCommitTimes),
+                    }
+                );
+        }
+
+        return result;
+    }
+
+    /// <summary>Omits the topics that the caller may not see, and a deleted topic if a new topic has the same name.</summary>
+    private bool IsListed(TopicListing topic, RequestContext context) =>
+        context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
+        && (topic.TopicId.IsZero || metadata.Current.FindTopic(topic.Name) is not { } now || now.Id == topic.TopicId);
+
+    private async ValueTask<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)
+    {
+        var topics = request.Topics!.ConvertAll(topic => new OffsetFetchRequest.OffsetFetchRequestTopics
         {
             Name = topic.Name,
             PartitionIndexes = topic.PartitionIndexes,
         });
-        var group = await FetchAllowedAsync(new() { GroupId = request.GroupId, Topics = topics?.ToList() }, request.RequireStable, context);
+        var group = await FetchAllowedAsync(new() { GroupId = request.GroupId, Topics = topics }, request.RequireStable, context);
         if (group.ErrorCode == ErrorCode.None)
-            return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
+            return new OffsetFetchResponse { Topics = group.Topics.ConvertAll(topic => Downgrade(topic.Name, topic.Partitions)) };
         var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
         if (context.Version < GroupErrorVersion)
-            rejected.Topics = request.Topics!.ConvertAll(topic =>
-                Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode)))
+            rejected.Topics = request.Topics.ConvertAll(topic =>
+                Downgrade(topic.Name, topic.PartitionIndexes.ConvertAll(index => Rejected(index, group.ErrorCode)))
             );
         return rejected;
     }
@@ -104,63 +151,32 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         if (context.Access.CheckGroupDescription(request.GroupId) is { } fault)
             return new() { GroupId = request.GroupId, ErrorCode = fault.Code };
         var byId = context.Version >= TopicIdVersion;
-        var byDenial = request.Topics?.ToLookup(topic =>
-            context.Access.CheckOffsetFetch(topic.Name, byId, topic.TopicId) ?? CheckPromoted(topic, byId)
-        );
-        if (context.Version < UnstableVersion && byDenial?.Contains(NotPromoted) == true)
-            return new() { GroupId = request.GroupId, ErrorCode = ErrorCode.CoordinatorLoadInProgress };
-        var group = await FetchAsync(request, byDenial?[null].ToList(), requireStable, byId);
-        if (byDenial is null)
-            group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));
-        else if (group.ErrorCode == ErrorCode.None)
-            group.Topics.AddRange(
-                from denied in byDenial
-                where denied.Key is not null
-                from topic in denied
-                select Rejected(topic, denied.Key!.Code)
-            );
-        return group;
-    }
-
-    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
-        OffsetFetchRequest.OffsetFetchRequestGroup request,
-        List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
-        bool requireStable,
-        bool byId
-    )
-    {
         var image = metadata.Current;
-        var known = asked;
-        if (asked is not null)
+        var known = new List<OffsetFetchRequest.OffsetFetchRequestTopics>(request.Topics!.Count);
+        var rejected = new List<OffsetFetchResponse.OffsetFetchResponseTopics>();
+        foreach (var topic in request.Topics)
         {
-            known = [];
-            foreach (var topic in asked)
-            {
-                // Offsets of a deleted topic can still be read by its name, as long as they are kept.
-                var found = byId ? image.FindTopic(topic.TopicId) : image.FindTopic(topic.Name);
-                if (!byId || found is not null)
-                    known.Add(
-                        new()
-                        {
-                            Name = found?.Name ?? topic.Name,
-                            TopicId = found?.Id ?? Uuid.Zero,
-                            PartitionIndexes = topic.PartitionIndexes,
-                        }
-                    );
-            }
+            var denial = context.Access.CheckOffsetFetch(topic.Name, byId, topic.TopicId) ?? CheckPromoted(topic, byId);
+            if (denial == NotPromoted && context.Version < UnstableVersion)
+                return new() { GroupId = request.GroupId, ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+            // Offsets of a deleted topic can still be read by its name, as long as they are kept.
+            var found = byId ? image.FindTopic(topic.TopicId) : image.FindTopic(topic.Name);
+            if (denial is not null || (byId && found is null))
+                rejected.Add(Rejected(topic, denial?.Code ?? ErrorCode.UnknownTopicId));
+            else
+                known.Add(
+                    new()
+                    {
+                        Name = found?.Name ?? topic.Name,
+                        TopicId = found?.Id ?? Uuid.Zero,
+                        PartitionIndexes = topic.PartitionIndexes,
+                    }
+                );
         }
 
-        var group = await groups.FetchOffsetsAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
-        if (asked is null)
-            DropFormerTopics(group);
-        if (group.ErrorCode != ErrorCode.None || !byId)
-            return group;
-        if (asked is null)
-            NameById(group);
-        else
-            group.Topics.AddRange(
-                asked.Where(topic => image.FindTopic(topic.TopicId) is null).Select(topic => Rejected(topic, ErrorCode.UnknownTopicId))
-            );
+        var group = await groups.Offsets.FetchAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
+        if (group.ErrorCode == ErrorCode.None)
+            group.Topics.AddRange(rejected);
         return group;
     }
 
@@ -169,24 +185,6 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         metadata.Current is var image && (byId ? image.FindTopic(topic.TopicId)?.Name : topic.Name) is { } name && image.IsStandbyCopy(name)
             ? NotPromoted
             : null;
-
-    /// <summary>Drops the offsets of a deleted topic if a new topic has the same name.</summary>
-    private void DropFormerTopics(OffsetFetchResponse.OffsetFetchResponseGroup group)
-    {
-        var image = metadata.Current;
-        group.Topics.RemoveAll(topic => !topic.TopicId.IsZero && image.FindTopic(topic.Name) is { } now && now.Id != topic.TopicId);
-        foreach (var topic in group.Topics)
-            topic.TopicId = Uuid.Zero;
-    }
-
-    /// <summary>Identifies the topics of a response by id. Drops offsets of deleted topics, which have no id any more.</summary>
-    private void NameById(OffsetFetchResponse.OffsetFetchResponseGroup group)
-    {
-        var image = metadata.Current;
-        group.Topics.RemoveAll(topic => image.FindTopic(topic.Name) is null);
-        foreach (var topic in group.Topics)
-            topic.TopicId = image.FindTopic(topic.Name)!.Id;
-    }
 
     private static OffsetFetchResponse.OffsetFetchResponseTopics Rejected(
         OffsetFetchRequest.OffsetFetchRequestTopics asked,
@@ -210,21 +208,6 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
 
     private static OffsetFetchResponse.OffsetFetchResponseTopic Downgrade(
         string name,
-        IEnumerable<OffsetFetchResponse.OffsetFetchResponsePartitions> partitions
-    ) =>
-        new()
-        {
-            Name = name,
-            Partitions =
-            [
-                .. partitions.Select(partition => new OffsetFetchResponse.OffsetFetchResponsePartition
-                {
-                    PartitionIndex = partition.PartitionIndex,
-                    CommittedOffset = partition.CommittedOffset,
-                    CommittedLeaderEpoch = partition.CommittedLeaderEpoch,
-                    Metadata = partition.Metadata,
-                    ErrorCode = partition.ErrorCode,
-                }),
-            ],
-        };
+        List<OffsetFetchResponse.OffsetFetchResponsePartitions> partitions
+    ) => new() { Name = name, Partitions = partitions.ConvertAll(TopicListing.Downgrade) };
 }

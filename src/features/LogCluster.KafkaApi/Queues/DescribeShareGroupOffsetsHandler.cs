@@ -18,8 +18,13 @@ namespace LogCluster.KafkaApi.Queues;
 /// <summary>
 /// Handles DescribeShareGroupOffsets 0-1: returns the start offsets of share groups. Version 1 adds their lag (KIP-1226).
 /// </summary>
-public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, EndOffsets endOffsets, MetadataCache metadata)
-    : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
+public sealed class DescribeShareGroupOffsetsHandler(
+    Queueing queues,
+    GroupProtocol protocol,
+    EndOffsets endOffsets,
+    MetadataCache metadata,
+    TimeProvider time
+) : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
 {
     protected override Admission Authorize(DescribeShareGroupOffsetsRequest request, RequestContext context) => CheckedByHandler;
 
@@ -48,6 +53,13 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
         var progress = await queues.StatesOfAsync(group.GroupId, asked, wantsOutlines);
         var (error, states) = progress;
         var ends = await endOffsets.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
+        var counts = await endOffsets.CountAsync(
+            states
+                .Where(one => ends.GetValueOrDefault(one.Id)?.End > one.State.StartOffset)
+                .Select(one => new LogPosition(one.Id, one.State.StartOffset)),
+            id => ends[id].End,
+            time
+        );
         var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };
         foreach (var topic in states.GroupBy(one => one.Id.Topic, StringComparer.Ordinal))
         {
@@ -76,7 +88,11 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
                 ErrorMessage = denial?.Message,
                 Lag =
                     state.DoneCount >= 0 && ends.TryGetValue(id, out var readable)
-                        ? Math.Max(0, readable.End - state.StartOffset - state.DoneCount)
+                        ? Math.Clamp(
+                            readable.End - state.StartOffset - state.DoneCount,
+                            0,
+                            counts.GetValueOrDefault(new(id, state.StartOffset), long.MaxValue)
+                        )
                         : -1,
             };
     }

@@ -2,12 +2,14 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Quotas;
 using LogCluster.Node.Records;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules.Diagnosis;
 using LogCluster.Storage;
 
 namespace LogCluster.KafkaApi.Records;
@@ -40,6 +42,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     {
         if (request.ReplicaId != ConsumerReplicaId && !context.Access.IsNode)
             request.ReplicaId = ConsumerReplicaId;
+        request.WantsResets &= context.Access.IsNode;
         // A search for the first record may read thousands of batches.
         foreach (
             var partition in request
@@ -68,7 +71,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     protected override async ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
     {
         var response = new ListOffsetsResponse();
-        var search = new FirstRecordSearch();
+        var client = NodeClientIds.Contains(context.ClientId) ? null : MemberSample.ClientOf(context.ClientId ?? "", context.Caller.Host);
+        var search = new Search(new(), new(time), client, time.MonotonicMs());
         var node = config.Current;
         var timeout = request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : node.RemoteListOffsetsRequestTimeout;
         using var deadline = node.RemoteLogStorageSystemEnable ? new CancellationTokenSource(NodeConfig.ForTimer(timeout), time) : null;
@@ -94,7 +98,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
         string topic,
         ListOffsetsRequest.ListOffsetsPartition wanted,
         RequestContext context,
-        FirstRecordSearch search,
+        Search search,
         CancellationToken deadline
     )
     {
@@ -125,9 +129,14 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
             };
         if (request.WantsUnreadable)
             response.UnreadableEndOffset = partition.Log.UnreadableEndOffset;
+        if (request.WantsResets)
+            response.Resets = ResetLookups.Of(partition, wanted.WantsLookups, search.MonotonicMs);
         if (wanted.FromOffset >= 0)
         {
-            (response.Offset, response.Timestamp) = search.Find(partition, wanted.FromOffset);
+            if (wanted.UpToOffset >= 0)
+                response.RecordCount = search.Counter.Count(partition, wanted.FromOffset, wanted.UpToOffset);
+            else
+                (response.Offset, response.Timestamp) = search.FirstRecords.Find(partition, wanted.FromOffset);
             return response;
         }
 
@@ -148,6 +157,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
             if (place is not { } found)
                 return response;
             (response.Offset, response.Timestamp) = (found.Offset, found.TimestampMs);
+            if (wanted.Timestamp is OffsetQuery.Earliest or OffsetQuery.Latest && search.Client is { } client)
+                ResetLookups.OnLookup(partition, client, found.Offset, search.MonotonicMs);
             if (version >= LeaderEpochVersion)
                 response.LeaderEpoch = found.LeaderEpoch.Value;
             // An offset and the epoch of the record before it identify all earlier records (KIP-101). The leader's own epoch may have none.
@@ -165,6 +176,10 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
 
         return response;
     }
+
+    /// <summary>The state that all partitions of a request share.</summary>
+    /// <param name="Client">The caller, as group diagnosis names it; null for a node.</param>
+    private sealed record Search(FirstRecordSearch FirstRecords, RecordCounter Counter, string? Client, long MonotonicMs);
 }
 
 /// <summary>

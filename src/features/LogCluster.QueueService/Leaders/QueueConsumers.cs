@@ -208,7 +208,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             return GetOutcome.MustReadOn;
         if (report.Deliveries.Count == 0 && (store.IsLoading || _rereadsAfterDownload) && node.MonotonicMs < _downloadDeadlineMs)
             return GetOutcome.WaitsForDownload;
-        report.ReadyCount = store.Drive(window => window.ReadyCount);
+        report.ReadyCount = store.Drive(store.CountReady);
         return GetOutcome.Answered;
     }
 

@@ -433,7 +433,7 @@ internal sealed class QueueLeader
                 var uncertainCount = _store.UncertainCount;
                 var counts = new QueueCounts
                 {
-                    Messages = uncertainCount + _store.Drive(window => window.ReadyCount),
+                    Messages = uncertainCount + _store.Drive(_store.CountReady),
                     Consumers = _consumers.ConsumerCount,
                 };
                 var isDone = request.Body is CountMessages || (uncertainCount == 0 && await PurgeAsync(counts));

@@ -37,7 +37,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
 
     private long? ConfiguredExpiresMs => (services.Topology.OptionsOf(queue.Id) ?? queue.Options).ExpiresMs;
 
-    private bool IsEmpty => store.UncertainCount + store.Drive(window => window.ReadyCount + window.OpenCount) == 0;
+    private bool IsEmpty => store.UncertainCount + store.Drive(window => store.CountReady(window) + window.OpenCount) == 0;
 
     public void FollowOptions()
     {

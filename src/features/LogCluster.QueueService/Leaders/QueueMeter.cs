@@ -48,7 +48,7 @@ internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
         {
             Totals = totals,
             Rates = rates,
-            Ready = window.ReadyCount,
+            Ready = store.CountReady(window),
             ReadyBytes = EstimateReadyBytes(window),
             Unacknowledged = window.Consumers.UnackedCount,
             UnacknowledgedBytes = window.Opened.Sum(record => record.Holder is ConsumerHolder ? record.Facts.BodyBytes : 0L),
@@ -63,7 +63,7 @@ internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
     {
         if (window is { Settings.Length: { } limit, Room: { } room })
             return limit.BytesMax - room.Bytes;
-        var (unreadCount, knownBytes) = (window.ReadyCount, 0L);
+        var (unreadCount, knownBytes) = (store.CountReady(window), 0L);
         foreach (var record in window.Opened.Where(record => record.State == RecordState.Available))
             (unreadCount, knownBytes) = (unreadCount - 1, knownBytes + record.Facts.BodyBytes);
         if (unreadCount <= 0)

@@ -43,6 +43,9 @@ internal interface IQueueStore
     /// <summary>The offset that the next appended message will receive. Thread-safe.</summary>
     long EndOffset { get; }
 
+    /// <summary>Counts the ready messages of this store's window, without transaction markers and offset gaps.</summary>
+    long CountReady(DeliveryWindow window);
+
     /// <summary>Estimates the mean stored size of the messages from this backlog offset on, without reading them; 0 if unknown.</summary>
     double MeanBytesFrom(long offset);
 

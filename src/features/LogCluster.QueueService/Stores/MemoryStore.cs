@@ -74,6 +74,8 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     public Task<bool> OpenAsync(Action wake) => Task.FromResult(true);
 
+    public long CountReady(DeliveryWindow window) => window.ReadyCount;
+
     public double MeanBytesFrom(long offset) => _spill.MeanBytes;
 
     public T Drive<T>(Func<DeliveryWindow, T> commands)

@@ -70,6 +70,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         return true;
     }
 
+    public long CountReady(DeliveryWindow window) => QueueDepth.CountReady(window, share.Source, node.Time);
+
     public double MeanBytesFrom(long offset) => Log.View.MeanBytesFrom(offset);
 
     public T Drive<T>(Func<DeliveryWindow, T> commands) => share.Drive(commands);

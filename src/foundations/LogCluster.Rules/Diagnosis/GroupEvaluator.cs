@@ -106,7 +106,7 @@ public static class GroupEvaluator
                 (partition.Retention.Ms >= 0 && partition.Lag.LagSeconds * 1000 > partition.Retention.Ms * RetentionUsedMax)
                 || (
                     partition is { Retention.HasSizeLimit: true, LogStartOffset: > 0 }
-                    && partition.Lag.Records > (partition.EndOffset - partition.LogStartOffset) * RetentionUsedMax
+                    && partition.EndOffset - partition.Lag.Progress > (partition.EndOffset - partition.LogStartOffset) * RetentionUsedMax
                 )
             );
 
@@ -118,7 +118,7 @@ public static class GroupEvaluator
                 // The members no longer subscribe to this topic.
                 _ when !HasReader && group is { Members.Count: > 0, IsHeld: false } => Condition.Stopped,
                 { Records: null } => Condition.Unknown,
-                _ when _track.Loss is not null => Condition.LostRecords,
+                _ when _track.Loss is not null || partition.Lag.Skipped is not null => Condition.LostRecords,
                 { IsBeyondEnd: true } => Condition.BeyondEnd,
                 _ when IsNearDeletion && (group.IsHeld || (_track.Marks is [var first, ..] && IsOld(first))) => Condition.Expiring,
                 _ when group.IsHeld => Condition.Held,

@@ -14,7 +14,7 @@ public sealed record GroupMemory(long WindowMs)
     /// The number of windows for which joins and record losses are remembered. By default, that covers three restarts at Kubernetes'
     /// longest backoff.
     /// </summary>
-    private const int RememberedWindows = 10;
+    public const int RememberedWindows = 10;
 
     private const int JoinsMax = 64;
 
@@ -24,6 +24,9 @@ public sealed record GroupMemory(long WindowMs)
     public IReadOnlyList<ClientJoin> Joins { get; init; } = [];
 
     public long? RebalancingSinceMs { get; init; }
+
+    /// <inheritdoc cref="GroupSample.ResetAtMs"/>
+    public long ResetAtMs { get; init; }
 
     /// <summary>The members that the current rebalance waits for; empty if that is unknown.</summary>
     public string Awaited { get; init; } = "";
@@ -53,11 +56,15 @@ public sealed record GroupMemory(long WindowMs)
             foreach (var partition in topic)
             {
                 var before = Tracks.GetValueOrDefault(partition.Id, LagTrack.Untracked);
+                // An operator's reset, skip or undo is not consumption.
+                if (sample.ResetAtMs != ResetAtMs && before.Marks is [.., var last] && last.Position != partition.Position)
+                    before = LagTrack.Untracked with { Loss = before.Loss };
+                var atMs = before.Marks is [] && !before.KeptUp && partition.Lag.Assumed is not null ? StartOfMembers(sample) : sample.AtMs;
                 var track = (partition.HasReadable || partition.IsBlocked) switch
                 {
                     false => LagTrack.CaughtUp,
                     _ when sample.IsHeld || ExpectedDelay.Covers(sample, partition, WindowMs) => LagTrack.Untracked,
-                    _ => before.After(new(sample.AtMs, partition.Position, partition.EndOffset, topicEnd), partition.IsBlocked, WindowMs),
+                    _ => before.After(new(atMs, partition.Position, partition.EndOffset, topicEnd), partition.IsBlocked, WindowMs),
                 };
                 if (before.IsWorkedOff(partition.Position, sample.AtMs, WindowMs))
                     track = track with { WorkedOffAtMs = sample.AtMs };
@@ -73,11 +80,16 @@ public sealed record GroupMemory(long WindowMs)
         return this with
         {
             Tracks = tracks,
+            ResetAtMs = sample.ResetAtMs,
             Joins = [.. Joins.Where(join => join.AtMs > forgottenMs)],
             RebalancingSinceMs = sample.IsRebalancing ? RebalancingSinceMs ?? sample.AtMs : null,
             Awaited = sample.IsRebalancing ? Awaited : "",
         };
     }
+
+    /// <summary>Returns the time of a join since the previous sample, from which a member without a commit has made no progress.</summary>
+    private long StartOfMembers(GroupSample sample) =>
+        Joins is [.., var last] ? Math.Clamp(last.AtMs, sample.AtMs - (WindowMs / SamplesPerWindow), sample.AtMs) : sample.AtMs;
 }
 
 /// <summary>Records that a client joined its group or triggered a rebalance.</summary>

@@ -20,6 +20,9 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
     public bool IsHeld { get; init; }
     public long ExpectedDelayMs { get; init; }
 
+    /// <summary>When an operator last changed the group's offsets; 0 if never, or if that is unknown.</summary>
+    public long ResetAtMs { get; init; }
+
     /// <summary>Returns whether a group state indicates a rebalance.</summary>
     /// <param name="state">As in ListGroups.</param>
     public static bool IsRebalance(string state) => state is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
@@ -53,15 +56,23 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
     public long EndOffset => Lag.EndOffset ?? -1;
 
     /// <summary>
-    /// The group's progress: its committed offset or, for a share group, the end offset minus the lag. It is -1 before the first commit.
+    /// The group's progress: its committed or assumed offset or, for a share group, the end offset minus the lag. It is -1 if unknown.
     /// </summary>
     public long Position =>
-        Lag.Committed is not { } committed ? -1
+        (Lag.Committed ?? Lag.Assumed) is not { } committed ? -1
         : WaitingCount is null ? committed
-        : EndOffset - (Lag.Records ?? 0);
+        : Lag.Progress ?? EndOffset;
 
     /// <summary>Whether an open transaction blocks read_committed consumers at this position.</summary>
     public bool IsBlocked => !HasReadable && Lag.Records > 0 && LastStableOffset < EndOffset;
+
+    /// <inheritdoc cref="PartitionLag.AtMost"/>
+    public PartitionSample AtMost(long recordCount) =>
+        this with
+        {
+            Lag = Lag.AtMost(recordCount),
+            HasReadable = HasReadable && recordCount > 0,
+        };
 
     /// <summary>Returns a copy updated from the first unread record.</summary>
     /// <param name="timestampMs">

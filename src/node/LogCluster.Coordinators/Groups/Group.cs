@@ -50,6 +50,12 @@ internal abstract class Group(string id)
     /// </summary>
     public List<string>? LostTopics { get; set; }
 
+    /// <summary>
+    /// The wall-clock time of the first OffsetFetch after the latest membership change, with the <see cref="GroupEndOffset"/> at that time.
+    /// Consumers apply their reset policy right after it. Not persisted.
+    /// </summary>
+    public (long WallClockMs, long GroupEndOffset)? FirstFetch { get; private set; }
+
     /// <summary>The pause that a restore has requested; null without one. Not persisted.</summary>
     public RestorePause? RestorePause { get; set; }
 
@@ -75,6 +81,13 @@ internal abstract class Group(string id)
     /// <summary>Called when a member commits offsets outside a transaction.</summary>
     public virtual void OnCommitted(string memberId, GroupDecisionBuilder decision) { }
 
+    /// <summary>Called when a client fetches the offsets of particular partitions, as a consumer does after an assignment.</summary>
+    public void OnOffsetsFetched(long wallClockMs)
+    {
+        if (FirstFetch?.GroupEndOffset != GroupEndOffset)
+            FirstFetch = (wallClockMs, GroupEndOffset);
+    }
+
     /// <summary>Validates the member id and epoch of an OffsetFetch request.</summary>
     /// <param name="memberId">Null, with a negative epoch, for a client that is not a member.</param>
     public virtual ErrorCode ValidateFetch(string? memberId, int epoch) => ErrorCode.None;
@@ -82,7 +95,8 @@ internal abstract class Group(string id)
     public virtual ErrorCode ValidateOffsetDeletion() => ErrorCode.None;
 
     /// <summary>Returns the start of an offset's retention period (KIP-211); null while the group's offsets cannot expire.</summary>
-    public abstract long? RetentionStartMs(CommittedOffset offset);
+    /// <param name="committedMs">The time of the offset's commit.</param>
+    public abstract long? RetentionStartMs(long committedMs);
 
     public abstract IEnumerable<MemberSummary> Summarize(MetadataImage image);
 
@@ -121,6 +135,15 @@ public sealed record GroupSummary(string Type, string State, IReadOnlyList<Membe
 
     /// <summary>The committed offsets, without those of deleted topics. A share group has none.</summary>
     public required IReadOnlyDictionary<TopicPartition, long> Offsets { get; init; }
+
+    /// <summary>The offsets at the group's first read, of the partitions without a commit. Empty if it never had members.</summary>
+    public required IReadOnlyDictionary<TopicPartition, LogRange> Uncommitted { get; init; }
+
+    /// <summary>When the current members first fetched their offsets; null if that was not on this coordinator.</summary>
+    public long? FetchedAtMs { get; init; }
+
+    /// <summary>When an operator last reset or deleted offsets of the group; 0 if never.</summary>
+    public long ResetAtMs { get; init; }
 }
 
 /// <summary>A member and the partitions that it reads now. Immutable.</summary>

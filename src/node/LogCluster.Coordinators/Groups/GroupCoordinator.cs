@@ -38,11 +38,20 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         machine => machine.Table.Charges?.Clear()
     );
 
+    private OffsetService? _offsets;
+    private GroupEviction? _eviction;
+
     public int PartitionCount
     {
         get => _shards.PartitionCount;
         set => _shards.PartitionCount = value;
     }
+
+    /// <summary>The service that reads the offsets of groups.</summary>
+    public OffsetService Offsets => _offsets ?? LazyInitializer.EnsureInitialized(ref _offsets, () => new(_shards, settings, context));
+
+    private GroupEviction Eviction =>
+        _eviction ?? LazyInitializer.EnsureInitialized(ref _eviction, () => new(_shards, settings, context, time));
 
     /// <summary>The service that handles consumer group requests (KIP-848).</summary>
     public ConsumerGroupService Consumers => new(this, context);
@@ -184,11 +193,27 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
                     request.GroupId,
                     request.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex))
                 ) && HasMemory(machine, request.GroupId, AddedBytesOf(request, machine.Table.Find(request.GroupId)?.Offsets), requester)
-                    ? machine.CommitOffsets(request, version, requester)
+                    ? Commit(machine, request, version, requester)
                     : OffsetCommits.Rejected(request, ErrorCode.PolicyViolation),
             error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout
         );
+
+    private Decision<OffsetCommitResponse> Commit(
+        GroupStateMachine machine,
+        OffsetCommitRequest request,
+        short version,
+        Requester? requester
+    )
+    {
+        if (!request.IsReset)
+        {
+            foreach (var topic in request.Topics)
+                Offsets.OnCommitting(machine, request.GroupId, topic.Name);
+        }
+
+        return machine.CommitOffsets(request, version, requester);
+    }
 
     /// <summary>
     /// Starts verifying a transactional offset commit. Returns null if the transaction is already open in the group's partition, or another
@@ -217,7 +242,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return _shards.RunAsync(
             _shards.PartitionOf(request.GroupId),
             (machine, log) =>
-                machine.CommitOffsets(
+            {
+                foreach (var topic in request.Topics)
+                    Offsets.OnCommitting(machine, request.GroupId, topic.Name);
+                return machine.CommitOffsets(
                     request,
                     version,
                     HasRoomForOffsets(machine, request.GroupId, partitions) && HasMemory(machine, request.GroupId, bytes, requester: null)
@@ -225,7 +253,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
                         : ErrorCode.PolicyViolation,
                     topicIdOf,
                     grant
-                ),
+                );
+            },
             error =>
                 TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout,
@@ -251,38 +280,6 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             settings.CommitTimeout,
             hasOwnBatch: true
         );
-
-    /// <summary>Returns a group's committed offsets (OffsetFetch).</summary>
-    /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
-    /// <param name="requireStable">
-    /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot guarantee that.
-    /// </param>
-    public Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsetsAsync(
-        string groupId,
-        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable,
-        string? memberId = null,
-        int memberEpoch = -1
-    )
-    {
-        return requireStable && MayBeDeposed(groupId)
-            ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
-            : _shards.RunAsync(
-                groupId,
-                machine => machine.FetchOffsets(groupId, topics, requireStable, memberId, memberEpoch),
-                Rejected,
-                settings.CommitTimeout,
-                mayWrite: false
-            );
-
-        // A consumer of librdkafka retries only COORDINATOR_LOAD_IN_PROGRESS. After the other errors it reads nothing.
-        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) =>
-            new()
-            {
-                GroupId = groupId,
-                ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error,
-            };
-    }
 
     public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request, Requester? requester = null)
     {
@@ -439,6 +436,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     private bool HasMemory(GroupStateMachine machine, string groupId, long addedBytes, Requester? requester)
     {
+        Eviction.Check();
         if (machine.Table.Charges?.Admit(groupId, addedBytes, requester?.Caller.Principal) != false)
             return true;
         context.OnMemoryShort(groupId);

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Rules.Diagnosis;
@@ -83,5 +84,12 @@ internal static class GroupDescriptions
                     one.Offset.Offset >= 0 && decision.Image.FindTopic(one.Topic) is { } topic && !one.Offset.BelongsToOtherTopic(topic.Id)
                 )
                 .ToDictionary(one => new TopicPartition(one.Topic, one.Partition), one => one.Offset.Offset),
+            // A consumer that assigns partitions itself may ignore the others on purpose.
+            Uncommitted = FirstRead
+                .UncommittedOf(decision.Table.Find(group.Id)!, decision.Image)
+                .Where(_ => group.GroupEndOffset > 0)
+                .ToDictionary(one => one.Id, one => one.Then),
+            FetchedAtMs = group.FirstFetch?.WallClockMs,
+            ResetAtMs = decision.Table.Resets.LastChangeMsOf(group.Id),
         };
 }

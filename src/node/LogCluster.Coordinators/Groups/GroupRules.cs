@@ -73,6 +73,15 @@ internal class GroupRules
 
     public virtual long RetentionMs(long configuredMs) => configuredMs;
 
+    /// <summary>Returns whether a commit lies below the log. A consumer would get OFFSET_OUT_OF_RANGE there, and jump to the end.</summary>
+    public virtual bool IsOvertaken(long committed, long logStartOffset) => committed < logStartOffset;
+
+    /// <summary>Returns whether a later owner of a partition without a commit may be told to begin at the log start offset.</summary>
+    public virtual bool MayOfferLogStart(bool isFirstOwner) => !isFirstOwner;
+
+    /// <summary>Returns whether a log lacks the records from before a group's first read, which its consumers may not want.</summary>
+    public virtual bool HasOnlyNewRecords(long logStartOffset, long endAtFirstRead) => logStartOffset >= endAtFirstRead;
+
     /// <summary>Returns whether a committed offset belongs to a deleted topic, and so must be deleted too.</summary>
     public virtual bool IsDeleted(string topic, Uuid topicId, DeletedTopics deleted) => deleted.Contains(topic, topicId);
 

@@ -7,6 +7,9 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>The node's settings for its group coordinator. Immutable.</summary>
 public sealed record GroupSettings
 {
+    /// <summary>The idle time within which memory pressure deletes no committed offset. It is Kafka's default retention.</summary>
+    public const long ProtectedMs = 7L * 24 * 60 * 60 * 1_000;
+
     public int SizeMax { get; init; } = int.MaxValue;
 
     public int SessionTimeoutMinMs { get; init; } = 6_000;
@@ -25,7 +28,8 @@ public sealed record GroupSettings
     /// <summary>The longest metadata that a client may store with an offset, in UTF-16 units as in Kafka.</summary>
     public int OffsetMetadataLengthMax { get; init; } = 4_096;
 
-    public long OffsetsRetentionMs { get; init; } = 7L * 24 * 60 * 60 * 1_000;
+    /// <summary>How long idle offsets are retained; null to retain them until memory is short (<see cref="GroupEviction"/>).</summary>
+    public long? OffsetsRetentionMs { get; init; }
 
     public long RetentionCheckIntervalMs { get; init; } = 600_000;
 
@@ -47,7 +51,7 @@ public sealed record GroupSettings
             SessionTimeoutMaxMs = config.GroupMaxSessionTimeoutMs,
             InitialRebalanceDelayMs = config.GroupInitialRebalanceDelayMs,
             OffsetMetadataLengthMax = config.OffsetMetadataMaxBytes,
-            OffsetsRetentionMs = config.OffsetsRetentionMinutes * 60_000L,
+            OffsetsRetentionMs = config.IsGiven("offsets.retention.minutes") ? config.OffsetsRetentionMinutes * 60_000L : null,
             RetentionCheckIntervalMs = config.OffsetsRetentionCheckIntervalMs,
             CommitTimeout = config.OffsetsCommitTimeout,
         };

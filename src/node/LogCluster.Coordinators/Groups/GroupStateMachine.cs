@@ -4,6 +4,7 @@ using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication;
 using LogCluster.Rules;
@@ -95,7 +96,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                             return;
                         _table.Resets.Expire(groupId, step);
                         if (_table.Find(groupId) is { } entry)
-                            OffsetExpiry.Sweep(entry, _table.Pending, step);
+                            OffsetExpiry.Sweep(entry, step);
                     },
                     ScheduleExpiry
                 )
@@ -169,9 +170,9 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             _ => refusal,
         };
 
-    public Decision<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsets(
+    public Decision<StoredOffsets> FetchOffsets(
         string groupId,
-        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
+        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics> topics,
         bool requireStable,
         string? memberId,
         int memberEpoch
@@ -179,9 +180,68 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     {
         var entry = _table.Find(groupId);
         if (entry?.Group?.ValidateFetch(memberId, memberEpoch) is { } error and not ErrorCode.None)
-            return DecisionFor(entry).Reply(new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = groupId, ErrorCode = error });
-        var dependsOn = Math.Max(entry?.CommitsEndOffset ?? 0, _table.RemovalEndOffset);
-        return NewDecision(dependsOn).Reply(OffsetFetches.Read(groupId, entry, _table.Pending, topics, requireStable));
+            return DecisionFor(entry).Reply(new StoredOffsets(new() { GroupId = groupId, ErrorCode = error }));
+        var decision = NewDecision(OffsetsEndOf(entry));
+        return decision.Reply(OffsetFetches.Read(groupId, entry, topics, requireStable, decision));
+    }
+
+    /// <summary>Lists a group's offsets, and caches the result if its records are below the high watermark.</summary>
+    public Decision<OffsetListing> ListOffsets(string groupId, bool requireStable, string? memberId, int memberEpoch, long highWatermark)
+    {
+        var entry = _table.Find(groupId);
+        if (entry?.Group?.ValidateFetch(memberId, memberEpoch) is { } error and not ErrorCode.None)
+            return DecisionFor(entry).Reply(new OffsetListing(error, []));
+        var listing = OffsetListing.Of(entry, requireStable ? _table.Pending : null);
+        if (entry is not null && OffsetsEndOf(entry) <= highWatermark && !_table.Pending.HasAny(groupId))
+            _table.Listings.Add(entry.Id, listing);
+        return NewDecision(OffsetsEndOf(entry)).Reply(listing);
+    }
+
+    /// <summary>Stores a group's first reads of the topics that it subscribes to or has offsets for, as far as memory allows.</summary>
+    /// <param name="logs">The offsets of all partitions of these topics, in order.</param>
+    public Decision<ErrorCode> RecordFirstReads(string groupId, List<TopicImage> topics, LogRange?[] logs)
+    {
+        var entry = _table.Find(groupId);
+        var (decision, end, bytes) = (DecisionFor(entry), 0, 0L);
+        foreach (var topic in topics.TakeWhile(_ => !decision.IsFull))
+        {
+            var own = logs[end..(end += topic.Partitions.Count)];
+            bytes += FirstRead.BytesOf(topic.Name, own.Length);
+            if (
+                entry?.Group is { } group
+                && decision.Image.FindTopic(topic.Id) is not null
+                && (group.IsSubscribed(topic.Name) || entry.Offsets.Of(topic.Name).Any() || entry.PendingBytes > 0)
+                && _table.Charges?.Admit(groupId, bytes, user: null) != false
+            )
+                FirstRead.Write(entry, topic, own, decision);
+        }
+
+        return decision.Reply(ErrorCode.None);
+    }
+
+    /// <summary>Lists the groups that may be evicted under memory pressure.</summary>
+    public Decision<(ErrorCode Error, List<IdleGroup> Groups)> ListIdle()
+    {
+        var decision = NewDecision(0);
+        var entries = context.TrustsClock(decision.WallClockMs) ? _table.All : [];
+        return decision.Reply(
+            (ErrorCode.None, entries.Select(entry => OffsetExpiry.FindIdle(entry, decision)).OfType<IdleGroup>().ToList())
+        );
+    }
+
+    /// <summary>Evicts those of these groups that are still idle, and returns them.</summary>
+    public Decision<List<IdleGroup>> Evict(string[] groupIds)
+    {
+        var (decision, evicted) = (NewDecision(0), new List<IdleGroup>());
+        foreach (var groupId in groupIds.TakeWhile(_ => !decision.IsFull && context.TrustsClock(decision.WallClockMs)))
+        {
+            if (_table.Find(groupId) is not { } entry || OffsetExpiry.FindIdle(entry, decision) is not { } idle)
+                continue;
+            OffsetExpiry.Evict(entry, decision);
+            evicted.Add(idle);
+        }
+
+        return decision.Reply(evicted);
     }
 
     public Decision<OffsetDeleteResponse> DeleteOffsets(OffsetDeleteRequest request, Requester? requester = null)
@@ -223,7 +283,14 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 one.Offset.Metadata,
                 entry.Group is ClassicGroup { IsRocketMq: true }
             );
-        return new ShardPositions([.. positions], _table.MarkerEndOffset);
+        // A restored topic has no first reads, so the position in a partition that was empty then is saved like a commit.
+        var uncommitted =
+            from entry in _table.MarkerEndOffset > markerOffset ? _table.All : []
+            where entry.MarkerEndOffset > markerOffset && entry.Group is { GroupEndOffset: > 0 }
+            from one in FirstRead.UncommittedOf(entry, context.Image)
+            where one.Then.IsEmpty
+            select new GroupPosition(entry.Id, one.Id, one.TopicId, one.Then.End, "", entry.Group is ClassicGroup { IsRocketMq: true });
+        return new ShardPositions([.. positions, .. uncommitted], _table.MarkerEndOffset);
     }
 
     /// <summary>Commits offsets from a backup. The group need not be empty, because a <see cref="RestorePause"/> follows.</summary>
@@ -272,6 +339,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     }
 
     private GroupDecisionBuilder DecisionFor(GroupEntry? entry, Requester? requester = null) => NewDecision(DependsOn(entry), requester);
+
+    private long OffsetsEndOf(GroupEntry? entry) => Math.Max(entry?.CommitsEndOffset ?? 0, _table.RemovalEndOffset);
 
     private long DependsOn(GroupEntry? entry) =>
         entry?.Group is { GroupEndOffset: > 0 } group ? group.GroupEndOffset : _table.RemovalEndOffset;

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
@@ -5,8 +6,10 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
@@ -36,6 +39,8 @@ internal sealed class GroupTable
 
     public ResetHistory Resets { get; } = new();
 
+    public OffsetListingCache Listings { get; } = new();
+
     /// <summary>The groups, in the order of their ids.</summary>
     public IEnumerable<GroupEntry> All => _groups.Values;
 
@@ -53,7 +58,7 @@ internal sealed class GroupTable
     /// <summary>Undoes <see cref="AddClassic"/> if no member joined.</summary>
     public void RemoveIfUnused(string groupId)
     {
-        if (Find(groupId) is { Offsets.IsEmpty: true, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId))
+        if (Find(groupId) is { HasPositions: false, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId))
             Forget(groupId);
     }
 
@@ -77,6 +82,7 @@ internal sealed class GroupTable
         Pending.Clear();
         Unflushed.Clear();
         Resets.Clear();
+        Listings.Clear();
         RemovalEndOffset = MarkerEndOffset = 0;
     }
 
@@ -109,6 +115,9 @@ internal sealed class GroupTable
             case OffsetChangeKey change:
                 Resets.Apply(change, (OffsetChangeValue?)value);
                 break;
+            case FirstReadKey read:
+                ApplyFirstRead(read, (FirstReadValue?)value, record);
+                break;
             case GroupMetadataKey group:
                 ApplyGroup(group.Group, (GroupMetadataValue?)value, record);
                 Measure(group.Group);
@@ -135,6 +144,7 @@ internal sealed class GroupTable
         foreach (var (key, offset) in Pending.Remove(end.ProducerId))
         {
             var entry = GetOrAdd(key.GroupId);
+            Listings.Remove(entry.Id);
             if (end.IsCommit && (entry.Offsets.Find(key.Topic, key.Partition)?.RecordOffset ?? -1) < offset.RecordOffset)
                 SetOffset(entry, key, offset);
             MarkerEndOffset = entry.MarkerEndOffset = entry.CommitsEndOffset = end.Offset + 1;
@@ -156,6 +166,7 @@ internal sealed class GroupTable
     private void ApplyOffset(OffsetKey key, OffsetCommitValue? value, AppliedRecord record)
     {
         var entry = GetOrAdd(key.GroupId);
+        Listings.Remove(entry.Id);
         entry.CommitsEndOffset = record.Offset + 1;
         if (value is null)
         {
@@ -182,6 +193,18 @@ internal sealed class GroupTable
         }
 
         Charge(entry);
+    }
+
+    private void ApplyFirstRead(FirstReadKey key, FirstReadValue? value, AppliedRecord record)
+    {
+        var entry = GetOrAdd(key.Group);
+        entry.CommitsEndOffset = record.Offset + 1;
+        entry.SetFirstRead(key.Topic, value is null ? null : FirstRead.From(value, record.Offset));
+        // After compaction, this record may precede those of its group.
+        if (value is not null)
+            entry.Group ??= new ClassicGroup(key.Group);
+        Charge(entry);
+        RemoveIfEmpty(entry);
     }
 
     /// <summary>Accounts for an added or removed pending offset. Otherwise one transaction could add any number of offsets.</summary>
@@ -267,7 +290,7 @@ internal sealed class GroupTable
 
     private void RemoveIfEmpty(GroupEntry entry)
     {
-        if (entry.Group is null && entry.Offsets.IsEmpty)
+        if (entry.Group is null && !entry.HasPositions)
             Forget(entry.Id);
     }
 
@@ -288,13 +311,24 @@ internal sealed class GroupTable
 /// <summary>Everything that a shard stores for one group id: the group, of any kind, and its committed offsets.</summary>
 internal sealed class GroupEntry(string id)
 {
+    private static readonly ImmutableSortedDictionary<string, FirstRead> NoFirstReads = ImmutableSortedDictionary.Create<string, FirstRead>(
+        StringComparer.Ordinal
+    );
+
+    private long _firstReadBytes;
+
     public string Id { get; } = id;
 
     public Group? Group { get; set; }
 
     public OffsetTable Offsets { get; } = new();
 
-    /// <summary>The log offset after the group's last offset commit record.</summary>
+    /// <summary>The group's first reads, by topic name.</summary>
+    public ImmutableSortedDictionary<string, FirstRead> FirstReads { get; private set; } = NoFirstReads;
+
+    public bool HasPositions => !Offsets.IsEmpty || !FirstReads.IsEmpty;
+
+    /// <summary>The log offset after the group's last offset commit or first read.</summary>
     public long CommitsEndOffset { get; set; }
 
     /// <summary>The offset after the last transaction marker that ended pending offsets of this group.</summary>
@@ -307,7 +341,25 @@ internal sealed class GroupEntry(string id)
     public long PendingBytes { get; set; }
 
     /// <summary>The estimated memory of the group and all its offsets.</summary>
-    public long SizeBytes => EmptyBytesOf(Id) + GroupBytes + Offsets.SizeBytes + PendingBytes;
+    public long SizeBytes => EmptyBytesOf(Id) + GroupBytes + Offsets.SizeBytes + PendingBytes + _firstReadBytes;
 
     public static long EmptyBytesOf(string groupId) => 800 + (4L * groupId.Length);
+
+    /// <summary>
+    /// Returns whether a partition exists and has no commit. A negative offset counts as a commit: kafkajs resets a group that way.
+    /// </summary>
+    public bool LacksCommit(TopicImage topic, int partition) =>
+        topic.Partitions.ContainsKey(partition) && Offsets.Find(topic.Name, partition)?.BelongsToOtherTopic(topic.Id) != false;
+
+    /// <summary>Returns the first read of a topic; null if there is none, or it belongs to a deleted topic of that name.</summary>
+    public FirstRead? FirstReadOf(string topic, Uuid topicId) =>
+        FirstReads.TryGetValue(topic, out var read) && read.TopicId == topicId ? read : null;
+
+    /// <summary>Stores the first read of a topic; null removes it.</summary>
+    public void SetFirstRead(string topic, FirstRead? read)
+    {
+        _firstReadBytes -= FirstReads.TryGetValue(topic, out var former) ? FirstRead.BytesOf(topic, former.Partitions.Length) : 0;
+        _firstReadBytes += read is null ? 0 : FirstRead.BytesOf(topic, read.Partitions.Length);
+        FirstReads = read is null ? FirstReads.Remove(topic) : FirstReads.SetItem(topic, read);
+    }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Buffers;
@@ -19,6 +20,12 @@ public interface IGroupContext : ICoordinatorContext
     /// The memory pool for the groups of all shards, which must have a spare pool; see <see cref="GroupCharges"/>. Null for no limit.
     /// </summary>
     MemoryBudget? Memory => null;
+
+    /// <summary>Looks up the offsets of partitions. If null, groups get their stored offsets unchanged.</summary>
+    ILogRanges? Logs => null;
+
+    /// <summary>Called after idle offsets were deleted under memory pressure. The longest idle group comes first.</summary>
+    void OnEvicted(IReadOnlyList<IdleGroup> groups) { }
 
     /// <summary>Called when a request is rejected for lack of group memory.</summary>
     void OnMemoryShort(string groupId) { }

@@ -21,14 +21,65 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
     /// <summary>The lookup timeout. It is short because a dashboard is waiting for the report.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
-    public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(IEnumerable<TopicPartition> asked)
+    /// <param name="resets">If given, the results include <see cref="ReadableOffsets.Resets"/>.</param>
+    public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(
+        IEnumerable<TopicPartition> asked,
+        ResetQuery? resets = null
+    )
     {
         var found = await router.CallAsync(
             asked.Distinct(),
-            led => Task.FromResult(LedHere(led).Select(one => (one.TopicPartition, EndsOf(one))).ToList()),
-            AskForEndsAsync
+            led => Task.FromResult(LedHere(led).Select(one => (one.TopicPartition, EndsOf(one, resets))).ToList()),
+            (leader, led) => AskForEndsAsync(leader, led, resets)
         );
         return found.ToDictionary();
+    }
+
+    /// <summary>
+    /// Counts the records from each position to an end offset; see <see cref="RecordCounter"/>. Older leaders return no result.
+    /// </summary>
+    public async Task<Dictionary<LogPosition, long>> CountAsync(
+        IEnumerable<LogPosition> asked,
+        Func<TopicPartition, long> endOf,
+        TimeProvider time
+    )
+    {
+        var byPartition = asked.Distinct().OrderByDescending(position => position.Offset).ToLookup(position => position.Partition);
+        var found = await router.CallAsync(
+            byPartition.Select(same => same.Key),
+            led => Task.FromResult(CountHere(led)),
+            (leader, led) =>
+                AskAsync(
+                    leader,
+                    led.SelectMany(id => byPartition[id]),
+                    OffsetQuery.Earliest,
+                    answer => answer.RecordCount,
+                    extend: (_, id, one) => one.UpToOffset = endOf(id)
+                )
+        );
+        return found.Where(one => one.Item2 >= 0).ToDictionary();
+
+        List<(LogPosition, long)> CountHere(List<TopicPartition> led)
+        {
+            var counter = new RecordCounter(time);
+            return
+            [
+                .. from partition in LedHere(led)
+                from position in byPartition[partition.TopicPartition]
+                select (position, counter.Count(partition, position.Offset, endOf(position.Partition))),
+            ];
+        }
+    }
+
+    /// <summary>Finds the log start offsets of partitions that other brokers lead.</summary>
+    public async Task<Dictionary<TopicPartition, long>> FindStartsAsync(IEnumerable<TopicPartition> asked)
+    {
+        var found = await router.CallAsync<(LogPosition Asked, long Offset)>(
+            asked.Distinct(),
+            _ => Task.FromResult<List<(LogPosition, long)>>([]),
+            (leader, led) => AskAsync(leader, led.Select(id => new LogPosition(id, -1)), OffsetQuery.Earliest, answer => answer.Offset)
+        );
+        return found.ToDictionary(one => one.Asked.Partition, one => one.Offset);
     }
 
     /// <summary>
@@ -58,8 +109,11 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
         return found.Where(one => one.Item2.Offset >= one.Item1.Offset).ToDictionary();
     }
 
-    private static ReadableOffsets EndsOf(Partition led) =>
-        new(led.Log.LogStartOffset, led.LastStableOffset, led.HighWatermark.Current, led.Log.UnreadableEndOffset);
+    private static ReadableOffsets EndsOf(Partition led, ResetQuery? resets) =>
+        new(led.Log.LogStartOffset, led.LastStableOffset, led.HighWatermark.Current, led.Log.UnreadableEndOffset)
+        {
+            Resets = resets is null ? null : ResetLookups.Of(led, resets.WantsAll.Contains(led.TopicPartition), resets.MonotonicMs),
+        };
 
     private bool IsTiered(string topic) =>
         metadata is not null && TopicConfigs.IsTiered(metadata.Current.ConfigsOf(ConfigResource.Topic(topic)));
@@ -67,11 +121,22 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
     private IEnumerable<Partition> LedHere(List<TopicPartition> asked) =>
         asked.Select(id => partitions.Find(id.Topic, id.Partition)).OfType<Partition>().Where(partition => partition.IsLeader);
 
-    private async Task<List<(TopicPartition, ReadableOffsets)>> AskForEndsAsync(NodeId leader, List<TopicPartition> asked)
+    private async Task<List<(TopicPartition, ReadableOffsets)>> AskForEndsAsync(
+        NodeId leader,
+        List<TopicPartition> asked,
+        ResetQuery? resets
+    )
     {
         var whole = asked.ConvertAll(id => new LogPosition(id, -1));
         var all = await Task.WhenAll(
-            AskAsync(leader, whole, OffsetQuery.Earliest, answer => answer),
+            AskAsync(
+                leader,
+                whole,
+                OffsetQuery.Earliest,
+                answer => answer,
+                extend: (request, id, one) =>
+                    (request.WantsResets, one.WantsLookups) = (resets is not null, resets?.WantsAll.Contains(id) == true)
+            ),
             AskAsync(leader, whole, OffsetQuery.Latest, answer => answer, isolation: 1),
             AskAsync(leader, whole, OffsetQuery.Latest, answer => answer)
         );
@@ -83,6 +148,9 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
             select (
                 start.Asked.Partition,
                 new ReadableOffsets(start.Found.Offset, stable.Found.Offset, end.Found.Offset, start.Found.UnreadableEndOffset)
+                {
+                    Resets = start.Found.Resets,
+                }
             ),
         ];
     }
@@ -92,7 +160,8 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
         IEnumerable<LogPosition> positions,
         long query,
         Func<ListOffsetsResponse.ListOffsetsPartitionResponse, T> read,
-        sbyte isolation = 0
+        sbyte isolation = 0,
+        Action<ListOffsetsRequest, TopicPartition, ListOffsetsRequest.ListOffsetsPartition>? extend = null
     )
     {
         var asked = positions.ToList();
@@ -102,16 +171,16 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
         {
             request.Topics.Add(new() { Name = topic.Key });
             foreach (var (id, offset) in topic)
-                request
-                    .Topics[^1]
-                    .Partitions.Add(
-                        new()
-                        {
-                            PartitionIndex = id.Partition,
-                            Timestamp = query,
-                            FromOffset = offset,
-                        }
-                    );
+            {
+                ListOffsetsRequest.ListOffsetsPartition one = new()
+                {
+                    PartitionIndex = id.Partition,
+                    Timestamp = query,
+                    FromOffset = offset,
+                };
+                extend?.Invoke(request, id, one);
+                request.Topics[^1].Partitions.Add(one);
+            }
         }
 
         using var response = await router.SendAsync(leader, request, ListOffsetsVersion);
@@ -133,6 +202,15 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
 
 /// <summary>The log start offset, the last stable offset and the high watermark of a partition.</summary>
 /// <param name="UnreadableEnd">Records below this offset are unreadable because the object store is failing; 0 if there are none.</param>
-public sealed record ReadableOffsets(long Start, long StableEnd, long End, long UnreadableEnd);
+public sealed record ReadableOffsets(long Start, long StableEnd, long End, long UnreadableEnd)
+{
+    /// <summary>The leader's <see cref="ResetLookups"/>; null unless they were requested.</summary>
+    public List<ListOffsetsResponse.ResetLookup>? Resets { get; init; }
+}
+
+/// <summary>Requests the <see cref="ResetLookups"/> of partitions.</summary>
+/// <param name="WantsAll">The partitions for which the jumps do not suffice.</param>
+/// <param name="MonotonicMs">The current time of this node.</param>
+public sealed record ResetQuery(IReadOnlySet<TopicPartition> WantsAll, long MonotonicMs);
 
 public sealed record LogPosition(TopicPartition Partition, long Offset);

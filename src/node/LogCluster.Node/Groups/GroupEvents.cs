@@ -1,6 +1,8 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Node.Logging;
+using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Groups;
@@ -34,6 +36,39 @@ public static partial class GroupEvents
         if (logger.IsEnabled(LogLevel.Warning))
             LogGroupWaiting(logger, Excerpt.Of(wait.GroupId), new Duration(wait.Duration), NamesOf(wait.Missing));
     }
+
+    public static void ReportEvicted(this ILogger logger, IReadOnlyList<IdleGroup> groups)
+    {
+        if (logger.IsEnabled(LogLevel.Warning))
+            LogGroupsEvicted(
+                logger,
+                groups.Count,
+                new Duration(TimeSpan.FromMilliseconds(groups[^1].IdleMs)),
+                NamesOf([.. groups.Select(group => group.Id)])
+            );
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.GroupsEvicted,
+        Level = LogLevel.Warning,
+        Message = "Deleted the offsets of {Count} groups that were idle for at least {Duration}, because the group memory pool is nearly "
+            + "full: {Groups}. To retain offsets longer, delete unused groups or give the node more memory"
+    )]
+    private static partial void LogGroupsEvicted(ILogger logger, int count, Duration duration, string groups);
+
+    public static void ReportSkipped(this ILogger logger, string group, TopicPartition id, SkippedRecords skipped)
+    {
+        if (logger.IsEnabled(LogLevel.Warning))
+            LogRecordsSkipped(logger, Excerpt.Of(group), skipped.Count, id, $"--topic {id.Topic}:{id.Partition} --to {skipped.FromOffset}");
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.GroupSkippedRecords,
+        Level = LogLevel.Warning,
+        Message = "Group {Group} skipped up to {Count} readable records of {Partition}, because its position was deleted and its consumer "
+            + "jumped to the end. To read them, pause the group and run logctl offsets reset with {Arguments}"
+    )]
+    private static partial void LogRecordsSkipped(ILogger logger, string group, long count, TopicPartition partition, string arguments);
 
     private static string NamesOf(IReadOnlyList<string> members) =>
         string.Join(", ", members.Take(MembersMax).Select(member => Excerpt.Of(member)))

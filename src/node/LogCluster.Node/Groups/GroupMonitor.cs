@@ -114,6 +114,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
         lock (_lock)
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
         _lags.KeepOnly(groupIds);
+        sampler.KeepOnly(groupIds);
         var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.GroupState != "Empty")));
         var statuses = resting.ConvertAll(groupId => (Group: groupId, Condition: Condition.Stopped));
         foreach (var some in sampled.Chunk(GroupsPerStep))

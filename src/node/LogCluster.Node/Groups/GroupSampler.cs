@@ -9,6 +9,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
+using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Groups;
 
@@ -19,11 +20,14 @@ public sealed class GroupSampler(
     MetadataCache metadata,
     LiveConfig config,
     EndOffsets ends,
-    TimeProvider time
+    TimeProvider time,
+    ILogger logger
 )
 {
     /// <summary>The number of groups that a request reads concurrently. Each may list thousands of partitions.</summary>
     private const int GroupsAtOnce = 16;
+
+    private readonly ResetWatch _resets = new(logger.ReportSkipped);
 
     /// <summary>
     /// Caches recent lookups of first unread records, so that a stalled group causes no further reads. The key includes the topic id,
@@ -64,7 +68,11 @@ public sealed class GroupSampler(
     private async Task<List<GroupSample>> SampleAsync(List<GroupPositions> found, Func<string, PartitionSample, bool> needsRecord)
     {
         var image = metadata.Current;
-        var logs = await ends.FindAsync(found.SelectMany(group => group.Partitions));
+        var unplaced = found
+            .Where(group => group.States is null)
+            .SelectMany(group => _resets.UnplacedOf(group.Id, group.Summary))
+            .ToHashSet();
+        var logs = await ends.FindAsync(found.SelectMany(group => group.Partitions), new(unplaced, time.MonotonicMs()));
         var retentions = logs
             .Keys.Select(id => id.Topic)
             .Distinct(StringComparer.Ordinal)
@@ -74,7 +82,18 @@ public sealed class GroupSampler(
                 StringComparer.Ordinal
             );
         var wallClockMs = time.WallClockMs();
-        var samples = found.ConvertAll(group => group.ToSample(wallClockMs, logs, retentions));
+        var rememberedMs = GroupMemory.RememberedWindows * config.Current.DiagnosisWindowMs;
+        var samples = await CountAsync(
+            found.ConvertAll(group =>
+                group.ToSample(
+                    wallClockMs,
+                    logs,
+                    retentions,
+                    group.States is null ? _resets.Update(group.Id, group.Summary, logs, wallClockMs, rememberedMs) : []
+                )
+            ),
+            logs
+        );
         var records = await FindRecordsAsync(
             samples
                 .SelectMany(group => group.Partitions.Where(partition => needsRecord(group.Group, partition)))
@@ -88,6 +107,20 @@ public sealed class GroupSampler(
                 ? partition.WithFirstRecord(first.Offset < partition.LastStableOffset ? first.TimestampMs : null, wallClockMs)
                 : partition;
     }
+
+    /// <summary>Corrects the lags, which are offset differences so far, to the number of records.</summary>
+    private async Task<List<GroupSample>> CountAsync(List<GroupSample> samples, IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs)
+    {
+        var positions = samples.SelectMany(group => group.Partitions).Select(PositionOf).OfType<LogPosition>();
+        var counts = await ends.CountAsync(positions, id => logs[id].End, time);
+        return samples.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(Counted)] });
+
+        PartitionSample Counted(PartitionSample partition) =>
+            PositionOf(partition) is { } position && counts.TryGetValue(position, out var count) ? partition.AtMost(count) : partition;
+    }
+
+    /// <summary>Forgets the members' positions of all groups except these.</summary>
+    public void KeepOnly(IEnumerable<string> groupIds) => _resets.KeepOnly(groupIds);
 
     public void ForgetUnused() => (_former, _recent) = (_recent, new());
 
@@ -148,7 +181,8 @@ public sealed class GroupSampler(
         public GroupSample ToSample(
             long wallClockMs,
             IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs,
-            Dictionary<string, Retention> retentions
+            Dictionary<string, Retention> retentions,
+            Dictionary<TopicPartition, (long? Assumed, SkippedRecords? Skipped)> resets
         )
         {
             var members = Summary.Members.Select(member => new MemberSample(
@@ -162,6 +196,7 @@ public sealed class GroupSampler(
             {
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
                 IsHeld = Summary.IsHoldEffective,
+                ResetAtMs = Summary.ResetAtMs,
                 ExpectedDelayMs = Partitions.Exists(id => States?[id].Notes is { WaitsForExpiry: true })
                     ? long.MaxValue
                     : Summary.ExpectedDelayMs,
@@ -171,11 +206,9 @@ public sealed class GroupSampler(
             {
                 var (state, log) = (States?[id], logs.GetValueOrDefault(id));
                 var committed = state?.StartOffset ?? Summary.Offsets.GetValueOrDefault(id, -1);
-                return new(
-                    PartitionLag.Of(id, committed < 0 ? null : committed, log?.Start, log?.End).Without(state?.DoneCount ?? 0),
-                    log?.Start ?? -1,
-                    log?.StableEnd ?? -1
-                )
+                var (assumed, skipped) = resets.GetValueOrDefault(id);
+                var lag = PartitionLag.Of(id, committed < 0 ? null : committed, log?.Start, log?.End, assumed) with { Skipped = skipped };
+                return new(lag.Without(state?.DoneCount ?? 0), log?.Start ?? -1, log?.StableEnd ?? -1)
                 {
                     WaitingCount = state is null ? null : state.Notes?.Waiting ?? 0,
                     UnreadableEndOffset = log?.UnreadableEnd ?? 0,

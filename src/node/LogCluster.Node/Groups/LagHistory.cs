@@ -17,7 +17,7 @@ internal sealed class LagHistory
 
     public void Add(GroupSample sample)
     {
-        var lags = sample.Partitions.Select(partition => partition.Lag).Where(lag => lag.Committed is not null).ToList();
+        var lags = sample.Partitions.Select(partition => partition.Lag).Where(lag => lag.HasPosition).ToList();
         if (lags.Count == 0 || PartitionLag.TotalOf(lags) is not { } records)
             return;
         lock (_byGroup)

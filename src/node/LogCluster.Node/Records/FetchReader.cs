@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Groups;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 
@@ -176,6 +177,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         // because one error makes kafkajs drop the records of all other partitions.
         if (read.IsPending || (read is { IsRemote: true, Error: ErrorCode.KafkaStorageError } && !options.WantsBucketErrors))
             return read with { Error = ErrorCode.None };
+        if (read.Error == ErrorCode.OffsetOutOfRange && target.FetchOffset < partition.Log.LogStartOffset)
+            ResetLookups.OnOutOfRange(partition, client.ClientId, client.Caller.Host, node.Time.MonotonicMs());
         if (read is { Error: not ErrorCode.OffsetOutOfRange, Diverging: null } || target.FetchOffset < partition.Log.LogStartOffset)
             return read;
         var mayLag = (replicas.Gate.IsInDoubt && partition.LeadsOthers) || !partition.IsLeader;

@@ -106,8 +106,10 @@ public sealed class GroupConsumer(
         var uncommitted = _membership.Assignment.Where(partition => !committed.ContainsKey(partition)).ToList();
         foreach (var (partition, offset) in await admin.Records.ResolveAsync(start, uncommitted, settings.IsCommittedOnly))
             fetcher.Positions[partition] = offset;
-        foreach (var partition in _membership.Assignment.Where(committed.ContainsKey))
-            fetcher.Positions[partition] = committed[partition].Offset;
+        // Retention or a trim may have overtaken a commit.
+        var continued = _membership.Assignment.Where(committed.ContainsKey).ToList();
+        foreach (var (partition, logStart) in await admin.Records.ResolveAsync(new OffsetPosition.Earliest(), continued))
+            fetcher.Positions[partition] = Math.Max(committed[partition].Offset, logStart);
         return fetcher;
     }
 

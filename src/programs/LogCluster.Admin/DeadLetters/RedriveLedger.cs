@@ -6,7 +6,7 @@ namespace LogCluster.Admin.DeadLetters;
 
 /// <summary>
 /// Tracks which dead letters of a topic have been redriven. The ledger is stored in a group's offset metadata, which any cluster supports,
-/// and expires after <c>offsets.retention.minutes</c>. Not thread-safe.
+/// and expires with them. Not thread-safe.
 /// </summary>
 internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>> runs)
 {

@@ -1,11 +1,19 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Admin.Groups;
 
 /// <summary>Measures consumer lag by fetching the inputs of <see cref="PartitionLag.Of"/> for many groups at once. Thread-safe.</summary>
-public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitClient commitClient, OffsetClient offsetClient)
+public sealed class LagClient(
+    Cluster cluster,
+    GroupClient groupClient,
+    CommitClient commitClient,
+    OffsetClient offsetClient,
+    NotesClient notesClient
+)
 {
     /// <summary>
     /// Reports the lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.
@@ -19,7 +27,7 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     {
         var (lags, gaps) = await cluster.WithGapsAsync(async () =>
         {
-            var groups = await MeasureAsync(await groupClient.DescribeManyAsync(names, cancellation));
+            var groups = await CountAsync(await groupClient.DescribeManyAsync(names, cancellation));
             if (isWanted is not null)
                 groups =
                 [
@@ -33,7 +41,27 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     }
 
     /// <summary>
-    /// Measures the lag of groups in records, but not in time, and skips deleted topics. Commits are read before high watermarks, so
+    /// Measures like <see cref="MeasureAsync"/>, and then asks the coordinators. They count records instead of offsets, and know the
+    /// positions of members without a commit. Apache Kafka adds nothing.
+    /// </summary>
+    public async Task<List<GroupLag>> CountAsync(IReadOnlyList<GroupDescription> groups) =>
+        [.. (await MeasureAsync(groups)).Zip(await notesClient.WithStatusesAsync(groups), WithNotes)];
+
+    private static GroupLag WithNotes(GroupLag group, GroupNotes? notes)
+    {
+        var counted = (notes?.Status?.Partitions ?? [])
+            .Select(evidence => evidence.ToLag())
+            .Where(lag => lag.Records is not null)
+            .ToDictionary(lag => lag.Partition);
+        return group with
+        {
+            Partitions = [.. group.Partitions.Select(lag => lag.Records is null ? lag : counted.GetValueOrDefault(lag.Partition, lag))],
+            ResetAtMs = notes?.Changes is [.., var last] ? VersionPrefix.Decode<OffsetChangeValue>(last.Value)?.Timestamp : null,
+        };
+    }
+
+    /// <summary>
+    /// Measures the lag of groups in offsets, but not in time, and skips deleted topics. Commits are read before high watermarks, so
     /// records that arrive in between count as lag.
     /// </summary>
     public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
@@ -143,13 +171,16 @@ public sealed record LagReport(IReadOnlyList<GroupLag> Groups, ClusterGaps Gaps)
 public sealed record GroupLag(GroupDescription Description, IReadOnlyList<PartitionLag> Partitions)
 {
     public required IReadOnlyDictionary<TopicPartition, GroupOffset> Offsets { get; init; }
+
+    /// <summary>When an operator last changed the group's offsets; null if never, or if that is unknown.</summary>
+    public long? ResetAtMs { get; init; }
 }
 
 /// <summary>
-/// A group's total lag in records and maximum lag in seconds, over partitions with a committed offset. Null means unknown.
+/// A group's total lag in records and maximum lag in seconds, over partitions with a position. Null means unknown.
 /// </summary>
 public sealed record TotalLag(long? Records, double? Seconds)
 {
     public static TotalLag Of(IEnumerable<PartitionLag> lags) =>
-        new(PartitionLag.TotalOf(lags), lags.Where(lag => lag.Committed is not null).Max(lag => lag.LagSeconds));
+        new(PartitionLag.TotalOf(lags), lags.Where(lag => lag.HasPosition).Max(lag => lag.LagSeconds));
 }

@@ -18,6 +18,8 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
             return new(skip, Hold: null, skip.Offsets.Warnings);
         // A member that fails at its first record never commits. From the start of a log it misses nothing.
         var hold = await _hold.PlanAsync(isHeld: true, uncommitted: new OffsetPosition.Earliest());
+        if (hold.FirstCommits.ContainsKey(partition))
+            hold.FirstCommits[partition] = skip.Record.Offset;
         PlanWarning paused = skip.IsOfQueue
             ? new PlanWarning.ConsumersPaused()
             : new PlanWarning.GroupPaused([.. hold.FirstCommits.Keys.Where(id => id != partition).Order()]);

@@ -222,6 +222,18 @@ internal sealed class GroupMetrics
             "Consumer lag: records that a group has not committed yet."
         );
         meter.CreateObservableGauge(
+            "logcluster.group.missed.records",
+            () => Series(group => group.Partitions.Sum(partition => partition.Lag.MissedCount)),
+            null,
+            "Offsets between a group's commits and the log start: records that were deleted before it read them."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.group.skipped.records",
+            () => Series(group => group.Partitions.Sum(partition => partition.Lag.Skipped?.Count ?? 0)),
+            null,
+            "Readable records that a group's consumers recently jumped over, because their position was deleted."
+        );
+        meter.CreateObservableGauge(
             "logcluster.group.committed.offset",
             () => Series(group => group.Partitions is [] ? null : SumOfPositions(group)),
             null,

@@ -18,18 +18,21 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>The group coordinator of a node, wired to its metadata, log and metrics.</summary>
-internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
+internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart, IDisposable
 {
     private readonly PartEnvironment _node;
     private readonly BrokerMetrics? _metrics;
     private readonly ILogger _logger;
     private readonly CoordinatorLeadership _leadership;
+    private readonly LeaderRouter _router;
     private MetadataImage _applied = MetadataImage.Empty;
 
     public NodeGroups(PartEnvironment node, NodeProbe probe, BrokerMetrics? metrics)
         : base(SystemTopic.Offsets, node.Self, node.Replication, node.Runtime)
     {
         (_node, _metrics, _logger) = (node, metrics, node.Runtime.Logging.Of(LogArea.Groups));
+        _router = new LeaderRouter(node.Self, "group-lag", EndOffsets.Timeout, node.Replication, node.Runtime);
+        Logs = new LogRanges(node.Partitions, _router);
         var settings = probe.Groups(GroupSettings.From(node.Config));
         Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
         Monitor = new(Coordinator, node.Config.DiagnosisWindowMs, node.Config.MetricsGroupsMax, node.Runtime.Time);
@@ -46,6 +49,10 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     public NodeConfig Config => _node.Live.Current;
 
     public MemoryBudget Memory => _node.Runtime.Budgets.Groups;
+
+    public ILogRanges Logs { get; }
+
+    public void OnEvicted(IReadOnlyList<IdleGroup> groups) => _logger.ReportEvicted(groups);
 
     public void OnMemoryShort(string groupId) => _node.Runtime.Limits.ReportGroupMemory(groupId);
 
@@ -65,6 +72,8 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     public void OnLogRecovered() => _leadership.Refresh();
 
     public Task AbortWaitsAsync() => Coordinator.StopAsync();
+
+    public void Dispose() => _router.Dispose();
 
     public void CheckOrphans(int partition, TransactionIdentity transaction) =>
         Transactions.Required.CheckOrphansAsync(partition, transaction).OnFailure(failure => OnFailure(partition, failure));

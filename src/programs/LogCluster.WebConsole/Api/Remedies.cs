@@ -97,6 +97,18 @@ internal static class Remedies
             Condition.OpenTransaction when transactionalId is not null => [new(RemedyKind.Abort, Name: transactionalId)],
             Condition.Expiring => [.. LimitsOf(worst.Retention).Select(key => Configure(topic, key, "-1"))],
             Condition.BeyondEnd => [new(RemedyKind.Reset, topic, partition, group, "latest")],
+            Condition.LostRecords
+                when status.Partitions.Select(one => one.Sample.Lag).Where(lag => lag.Skipped is not null).ToList() is [_, ..] lags =>
+            [
+                .. lags.Take(ButtonsMax)
+                    .Select(lag => new Remedy(
+                        RemedyKind.Reset,
+                        lag.Partition.Topic,
+                        lag.Partition.Partition,
+                        group,
+                        $"{lag.Skipped!.FromOffset}"
+                    )),
+            ],
             Condition.LostRecords when worst.Lag.Committed < worst.LogStartOffset =>
             [
                 new(RemedyKind.Reset, topic, partition, group, "earliest"),

@@ -58,7 +58,7 @@ internal static class TopicListApi
     {
         try
         {
-            return await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
+            return await admin.Lag.CountAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
         }
         catch (NoCoordinatorException e) when (e.Lost is { Missing.Count: > 0 })
         {

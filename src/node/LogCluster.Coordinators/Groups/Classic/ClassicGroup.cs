@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.RocketMq;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -290,14 +289,14 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// </summary>
     public override ErrorCode ValidateOffsetDeletion() => IsEmpty || IsConsumerGroup ? ErrorCode.None : ErrorCode.NonEmptyGroup;
 
-    public override long? RetentionStartMs(CommittedOffset offset)
+    public override long? RetentionStartMs(long committedMs)
     {
         if (ProtocolType is null)
-            return offset.CommitTimestampMs;
+            return committedMs;
         // Kafka counts only from the last member's departure, so it expires a later commit, such as a reset, too early.
         if (IsEmpty)
-            return Math.Max(StateTimestampMs ?? 0, offset.CommitTimestampMs);
-        return State == ClassicGroupState.Stable && IsConsumerGroup && SubscribedTopics is not null ? offset.CommitTimestampMs : null;
+            return Math.Max(StateTimestampMs ?? 0, committedMs);
+        return State == ClassicGroupState.Stable && IsConsumerGroup && SubscribedTopics is not null ? committedMs : null;
     }
 
     public override IEnumerable<MemberSummary> Summarize(MetadataImage image) =>

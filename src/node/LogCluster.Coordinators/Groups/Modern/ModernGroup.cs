@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -51,8 +50,7 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// Returns when the retention time of an offset began. As in a classic group, the offset of an idle partition survives a restart of all
     /// members.
     /// </summary>
-    public override long? RetentionStartMs(CommittedOffset offset) =>
-        IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
+    public override long? RetentionStartMs(long committedMs) => IsEmpty ? Math.Max(ChangedAtMs, committedMs) : committedMs;
 
     /// <summary>
     /// Updates the group's memory estimate for an applied record. Its state is all in its records, so this works for every group type.

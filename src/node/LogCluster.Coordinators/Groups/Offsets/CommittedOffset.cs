@@ -124,9 +124,10 @@ internal sealed class PendingOffsets(Action<OffsetKey, CommittedOffset, int> cou
         offsets[key] = offset;
     }
 
-    public bool Has(OffsetKey key) => _byProducer.Values.Any(offsets => offsets.ContainsKey(key));
+    public bool Has(OffsetKey key) => _byProducer.Count > 0 && _byProducer.Values.Any(offsets => offsets.ContainsKey(key));
 
-    public bool HasAny(string groupId) => _byProducer.Values.Any(offsets => offsets.Keys.Any(key => key.GroupId == groupId));
+    public bool HasAny(string groupId) =>
+        _byProducer.Count > 0 && _byProducer.Values.Any(offsets => offsets.Keys.Any(key => key.GroupId == groupId));
 
     /// <summary>
     /// The pending offsets of a group in the order of their keys. If several producers committed the same key, only the newest is included.

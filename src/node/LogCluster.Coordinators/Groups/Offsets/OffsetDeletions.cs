@@ -35,6 +35,13 @@ internal static class OffsetDeletions
             response.Topics.Add(new() { Name = topic.Name, Partitions = partitions });
         }
 
+        // The operator wants the consumers to apply their reset policy again.
+        foreach (var topic in response.Topics.Where(topic => entry.FirstReads.ContainsKey(topic.Name)))
+        {
+            if (topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None))
+                decision.Write(FirstRead.Tombstone(entry.Id, topic.Name));
+        }
+
         var moves =
             from topic in response.Topics
             from partition in topic.Partitions
@@ -61,6 +68,8 @@ internal static class OffsetDeletions
         if (moves.Count < entry.Offsets.All.Count())
             return false;
 
+        foreach (var topic in entry.FirstReads.Keys)
+            decision.Write(FirstRead.Tombstone(entry.Id, topic));
         foreach (var (key, _) in pending.Of(entry.Id).Where(offset => entry.Offsets.Find(offset.Key.Topic, offset.Key.Partition) is null))
             decision.Write(GroupRecords.OffsetTombstone(entry.Id, key.Topic, key.Partition));
         return true;
@@ -75,12 +84,17 @@ internal static class OffsetDeletions
         GroupDecisionBuilder decision
     )
     {
+        var read = entry.FirstReads.Where(one => topics.Contains(one.Key, one.Value.TopicId)).Select(one => one.Key).ToList();
         if (entry.Group is { IsEmpty: false } group)
         {
-            var lost = entry.Offsets.All.Where(one => IsDeleted(one.Topic, one.Offset)).Select(one => one.Topic).Where(group.IsSubscribed);
-            group.LostTopics = [.. lost.Union(group.LostTopics ?? [], StringComparer.Ordinal).Take(LostTopicsMax)];
+            var lost = entry.Offsets.All.Where(one => IsDeleted(one.Topic, one.Offset)).Select(one => one.Topic).Concat(read);
+            group.LostTopics =
+            [
+                .. lost.Where(group.IsSubscribed).Union(group.LostTopics ?? [], StringComparer.Ordinal).Take(LostTopicsMax),
+            ];
         }
 
+        read.ForEach(topic => decision.Write(FirstRead.Tombstone(entry.Id, topic)));
         var open = pending.Of(entry.Id);
         // A tombstone would also remove what an open transaction has committed for a new topic of the same name.
         var needed = open.Where(offset => !IsDeleted(offset.Key.Topic, offset.Value)).Select(offset => offset.Key).ToHashSet();

@@ -1,77 +1,124 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using PartitionResult = LogCluster.Protocol.OffsetFetchResponse.OffsetFetchResponsePartitions;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Decides OffsetFetch. A group or partition without a committed offset returns -1 and no error. A client that requires stable offsets gets
-/// an error where a transaction is still open (KIP-447).
+/// Reads the stored offsets for an OffsetFetch that names partitions. A partition without a committed offset returns -1 and no error. A
+/// client that requires stable offsets gets an error where a transaction is still open (KIP-447).
 /// </summary>
 internal static class OffsetFetches
 {
-    private const long NoOffset = -1;
+    public const long NoOffset = -1;
 
-    /// <summary>Builds the OffsetFetch response for one group.</summary>
-    /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
-    public static OffsetFetchResponse.OffsetFetchResponseGroup Read(
+    /// <param name="topics">The topics with their names and known ids.</param>
+    public static StoredOffsets Read(
         string groupId,
         GroupEntry? entry,
-        PendingOffsets pending,
-        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable
+        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics> topics,
+        bool requireStable,
+        GroupDecisionBuilder decision
     )
     {
-        var reading = new Reading(groupId, entry, pending, requireStable, IsByPartition: topics is not null);
-        var found = topics is not null
-            ? topics.Select(topic => reading.Topic(topic.Name, topic.TopicId, topic.PartitionIndexes))
-            : entry?.Offsets.Topics.Select(topic =>
-                reading.Topic(topic, LatestId(entry.Offsets.Of(topic)), entry.Offsets.Of(topic).Select(offset => offset.Key))
-            )
-                ?? [];
-        return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = groupId, Topics = [.. found] };
+        var stored = new StoredOffsets(new() { GroupId = groupId });
+        var pending = requireStable ? decision.Table.Pending : null;
+        if (topics.Count > 0)
+            entry?.Group?.OnOffsetsFetched(decision.Timers.WallClockMs);
+        foreach (var topic in topics)
+        {
+            var results = new List<PartitionResult>(topic.PartitionIndexes.Count);
+            foreach (var index in topic.PartitionIndexes)
+            {
+                var result = new PartitionResult
+                {
+                    PartitionIndex = index,
+                    CommittedOffset = NoOffset,
+                    Metadata = "",
+                };
+                if (pending?.Has(new OffsetKey(groupId, topic.Name, index)) == true)
+                    result.ErrorCode = ErrorCode.UnstableOffsetCommit;
+                else if (entry is not null)
+                    Fill(result, entry, topic.Name, topic.TopicId);
+                results.Add(result);
+            }
+
+            stored.Response.Topics.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    TopicId = topic.TopicId,
+                    Partitions = results,
+                }
+            );
+            if (entry?.Group is not null && decision.Image.FindTopic(topic.Name) is { } found && !decision.Image.IsHidden(topic.Name))
+                NoteLookups(stored, entry, found, results, decision.Rules);
+        }
+
+        return stored;
     }
 
-    /// <summary>Returns the topic id of the newest commit. Older commits may belong to a deleted topic of the same name.</summary>
-    private static Uuid LatestId(IEnumerable<KeyValuePair<int, CommittedOffset>> offsets) =>
-        offsets.MaxBy(offset => offset.Value.RecordOffset).Value.TopicId;
-
-    private sealed record Reading(string GroupId, GroupEntry? Entry, PendingOffsets Pending, bool RequireStable, bool IsByPartition)
+    private static void Fill(PartitionResult result, GroupEntry entry, string topic, Uuid topicId)
     {
-        public OffsetFetchResponse.OffsetFetchResponseTopics Topic(string name, Uuid id, IEnumerable<int> partitions) =>
-            new()
-            {
-                Name = name,
-                TopicId = id,
-                Partitions = [.. partitions.Select(partition => Partition(name, id, partition))],
-            };
-
-        private OffsetFetchResponse.OffsetFetchResponsePartitions Partition(string topic, Uuid id, int partition)
+        var id = new TopicPartition(topic, result.PartitionIndex);
+        if (entry.Offsets.Find(topic, id.Partition) is { } committed && !committed.BelongsToOtherTopic(topicId))
         {
-            var result = new OffsetFetchResponse.OffsetFetchResponsePartitions
-            {
-                PartitionIndex = partition,
-                CommittedOffset = NoOffset,
-                Metadata = "",
-            };
-            if (RequireStable && Pending.Has(new OffsetKey(GroupId, topic, partition)))
-            {
-                result.ErrorCode = ErrorCode.UnstableOffsetCommit;
-            }
-            else if (Entry?.Offsets.Find(topic, partition) is { } committed && !committed.BelongsToOtherTopic(id))
-            {
-                if (IsByPartition && Entry.Group?.RecentResets is { } resets && resets.ContainsKey(new(topic, partition)))
-                    resets[new(topic, partition)] = ResetProgress.Fetched;
-                result.CommittedOffset = committed.Offset;
-                result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
-                result.Metadata = committed.Metadata;
-                result.CommitTimestamp = committed.CommitTimestampMs;
-            }
-            else if (!id.IsZero && Entry?.Group is { IsEmpty: false, LostTopics: { } lost } && lost.Contains(topic))
-            {
-                result.CommittedOffset = 0;
-            }
+            if (entry.Group?.RecentResets is { } resets && resets.ContainsKey(id))
+                resets[id] = ResetProgress.Fetched;
+            result.CommittedOffset = committed.Offset;
+            result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
+            result.Metadata = committed.Metadata;
+        }
+        else if (!topicId.IsZero && entry.Group is { IsEmpty: false, LostTopics: { } lost } && lost.Contains(topic))
+        {
+            result.CommittedOffset = 0;
+        }
+    }
 
-            return result;
+    /// <summary>Notes which results of a topic depend on its logs.</summary>
+    private static void NoteLookups(
+        StoredOffsets stored,
+        GroupEntry entry,
+        TopicImage topic,
+        List<PartitionResult> results,
+        GroupRules rules
+    )
+    {
+        var (group, first) = (entry.Group!, entry.FirstReadOf(topic.Name, topic.Id));
+        if (first is not { IsComplete: true } && !group.IsEmpty && group.IsSubscribed(topic.Name))
+            stored.Unrecorded.Add(topic);
+        foreach (var result in results)
+        {
+            var id = new TopicPartition(topic.Name, result.PartitionIndex);
+            if (result.CommittedOffset >= 0)
+            {
+                stored.Committed.Add((id, result));
+            }
+            else if (result.ErrorCode == ErrorCode.None && entry.LacksCommit(topic, id.Partition) && first?.Of(id.Partition) is { } then)
+            {
+                // The first members of a new group see no offsets, as in Kafka. They need none until a partition changes its owner.
+                var isFirstOwner = !group.IsEmpty && !first.IsAdded(id.Partition) && group.GroupEndOffset <= first.RecordOffset;
+                if (rules.MayOfferLogStart(isFirstOwner))
+                    stored.Uncommitted.Add(new(id, result, then, group.IsEmpty));
+            }
         }
     }
 }
+
+/// <summary>The stored offsets of an OffsetFetch, and the results that <see cref="OffsetService"/> must compare with the logs.</summary>
+internal sealed record StoredOffsets(OffsetFetchResponse.OffsetFetchResponseGroup Response)
+{
+    public List<(TopicPartition Id, PartitionResult Result)> Committed { get; } = [];
+
+    public List<UncommittedPartition> Uncommitted { get; } = [];
+
+    /// <summary>The subscribed topics whose <see cref="FirstRead"/> is missing or incomplete.</summary>
+    public List<TopicImage> Unrecorded { get; } = [];
+}
+
+/// <summary>A partition without a commit, in a topic that the group has read.</summary>
+/// <param name="Then">Its offsets at the first read.</param>
+/// <param name="RequiresRecords">Whether the result stays -1 while the partition is empty, because the caller is probably a tool.</param>
+internal sealed record UncommittedPartition(TopicPartition Id, PartitionResult Result, LogRange Then, bool RequiresRecords);

@@ -20,6 +20,9 @@ internal sealed class ResetHistory
     /// <summary>Returns a group's history entries, oldest first. The caller must not modify them.</summary>
     public List<OffsetChangeValue> Of(string groupId) => [.. ChangesOf(groupId).Values];
 
+    /// <summary>Returns the time of a group's latest history entry; 0 if it has none.</summary>
+    public long LastChangeMsOf(string groupId) => _byGroup.TryGetValue(groupId, out var changes) ? changes.Values[^1].Timestamp : 0;
+
     public void Apply(OffsetChangeKey key, OffsetChangeValue? value)
     {
         var changes = _byGroup[key.Group] = ChangesOf(key.Group);
@@ -75,10 +78,8 @@ internal sealed class ResetHistory
 
     public void Expire(string groupId, GroupDecisionBuilder decision)
     {
-        foreach (
-            var (serial, _) in ChangesOf(groupId)
-                .Where(change => decision.WallClockMs - change.Value.Timestamp >= decision.Settings.OffsetsRetentionMs)
-        )
+        var retentionMs = decision.Settings.OffsetsRetentionMs ?? GroupSettings.ProtectedMs;
+        foreach (var (serial, _) in ChangesOf(groupId).Where(change => decision.WallClockMs - change.Value.Timestamp >= retentionMs))
             decision.Write(GroupRecords.Of(KeyOf(groupId, serial), null));
     }
 

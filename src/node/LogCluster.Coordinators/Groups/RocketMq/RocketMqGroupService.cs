@@ -87,17 +87,51 @@ public sealed class RocketMqGroupService(GroupCoordinator groups)
             requester
         );
 
-    /// <summary>Returns the RocketMQ clients and the committed offsets of a group of any type.</summary>
-    public Task<RocketMqGroup> InspectAsync(InspectGroup request) =>
-        groups.MayBeDeposed(request.Group)
-            ? Task.FromResult(new RocketMqGroup { ErrorCode = ErrorCode.CoordinatorLoadInProgress })
-            : groups.RunWithinLimitsAsync(
-                request.Group,
-                [],
-                [],
-                (_, decision) => Inspect(request, decision),
-                error => new() { ErrorCode = error }
+    /// <summary>
+    /// Returns the RocketMQ clients and the committed offsets of a group of any type. For a single queue, it returns the offset at which
+    /// the group continues (<see cref="OffsetService.FetchAsync"/>).
+    /// </summary>
+    public async Task<RocketMqGroup> InspectAsync(InspectGroup request)
+    {
+        if (groups.MayBeDeposed(request.Group))
+            return new() { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+        var topicId = Uuid.Zero;
+        var found = await groups.RunWithinLimitsAsync(
+            request.Group,
+            [],
+            [],
+            (_, decision) =>
+            {
+                topicId = decision.Image.FindTopic(request.Queue?.Topic ?? "")?.Id ?? Uuid.Zero;
+                return Inspect(request, decision);
+            },
+            error => new() { ErrorCode = error }
+        );
+        if (!found.Exists || request.Queue is not { } queue)
+            return found;
+        OffsetFetchRequest.OffsetFetchRequestTopics topic = new()
+        {
+            Name = queue.Topic,
+            TopicId = topicId,
+            PartitionIndexes = [queue.Partition],
+        };
+        var fetched = await groups.Offsets.FetchAsync(request.Group, [topic], requireStable: false);
+        found.ErrorCode = fetched.ErrorCode;
+        if (fetched.Topics is not [{ Partitions: [{ CommittedOffset: >= 0 and var offset }] }])
+            return found;
+        if (found.Positions is [])
+            found.Positions.Add(
+                new()
+                {
+                    Topic = queue.Topic,
+                    TopicId = topicId,
+                    Partition = queue.Partition,
+                    ResetId = -1,
+                }
             );
+        found.Positions[0].Offset = offset;
+        return found;
+    }
 
     /// <summary>Lists this node's RocketMQ groups. If one shard is not ready, the result is an error.</summary>
     /// <param name="topic">Selects the groups that subscribe to this topic or have offsets for it; null for all.</param>

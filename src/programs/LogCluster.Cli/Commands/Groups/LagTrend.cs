@@ -8,24 +8,32 @@ internal sealed class LagTrend
 {
     public static readonly string[] Columns = ["readPerSecond|read/s", "writtenPerSecond|written/s", "trend"];
 
-    private readonly SortedDictionary<string, (long Position, long End, long Time)> _before = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, (long Position, long End, long Time, long? ResetAtMs)> _before = new(StringComparer.Ordinal);
 
-    /// <summary>Records a sample, and returns the values of the trend columns, which are null for the first sample.</summary>
+    /// <summary>
+    /// Records a sample, and returns the values of the trend columns. They are null for the first sample, and after an offset reset, which
+    /// is not consumption.
+    /// </summary>
     /// <param name="key">Names the group or partition.</param>
-    /// <param name="lag">The number of unread records before <paramref name="end"/>; null if unknown.</param>
-    public object?[] Update(string key, long? lag, long? end)
+    /// <param name="lags">The partitions whose sum is shown.</param>
+    public object?[] Update(string key, List<PartitionLag> lags, long? resetAtMs)
     {
-        if (lag is null || end is null)
+        if (lags.Exists(one => one.Records is null))
             return [null, null, null];
-        var now = (Position: end.Value - lag.Value, End: end.Value, Time: Stopwatch.GetTimestamp());
+        var now = (
+            Position: lags.Sum(one => one.Progress ?? 0),
+            End: lags.Sum(one => one.EndOffset ?? 0),
+            Time: Stopwatch.GetTimestamp(),
+            ResetAtMs: resetAtMs
+        );
         var isKnown = _before.TryGetValue(key, out var before);
         _before[key] = now;
-        if (!isKnown)
+        if (!isKnown || before.ResetAtMs != resetAtMs)
             return [null, null, null];
         var seconds = Math.Max(Stopwatch.GetElapsedTime(before.Time, now.Time).TotalSeconds, 1e-3);
         var read = (now.Position - before.Position) / seconds;
         var written = (now.End - before.End) / seconds;
-        return [Math.Round(read, 1), Math.Round(written, 1), Describe(lag.Value, read, written)];
+        return [Math.Round(read, 1), Math.Round(written, 1), Describe(lags.Sum(one => one.Records ?? 0), read, written)];
     }
 
     private static Shown Describe(long lag, double read, double written)

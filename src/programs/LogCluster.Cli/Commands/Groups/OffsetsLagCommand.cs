@@ -15,7 +15,7 @@ internal static class OffsetsLagCommand
         {
             Description =
                 "Show one row per group: the total lag in records, and the highest in seconds. "
-                + "Partitions without a commit have their own columns.",
+                + "Partitions without a commit or another known position have their own columns.",
         };
         var topics = TopicSelection.Option();
         var watch = WatchOption.Create();
@@ -62,8 +62,22 @@ internal static class OffsetsLagCommand
             ShowPartitions(context, lags, trend);
     }
 
+    /// <summary>Returns the columns for deleted and skipped records. A table shows them only if a group has lost records.</summary>
+    private static string[] LossColumns(CommandContext context, List<GroupLag> lags) =>
+        context.Format != OutputFormat.Table
+        || lags.Exists(group => group.Partitions.Any(lag => lag.MissedCount > 0 || lag.Skipped is not null))
+            ? ["missed", "skipped"]
+            : [];
+
+    private static IEnumerable<Shown> LossCells(IReadOnlyList<PartitionLag> lags) =>
+        new[] { lags.Sum(lag => lag.MissedCount), lags.Sum(lag => lag.Skipped?.Count ?? 0) }.Select(count => new Shown(
+            count,
+            Tone: count > 0 ? Tone.Bad : Tone.Plain
+        ));
+
     private static void ShowTotals(CommandContext context, List<GroupLag> lags, LagTrend? trend)
     {
+        var losses = LossColumns(context, lags);
         using var rows = context.List(
             "No groups.",
             [
@@ -75,6 +89,7 @@ internal static class OffsetsLagCommand
                 "partitionsWithoutCommit|no commit",
                 "recordsWithoutCommit",
                 .. trend is null ? [] : LagTrend.Columns,
+                .. losses,
             ]
         );
         foreach (var measured in lags)
@@ -87,16 +102,19 @@ internal static class OffsetsLagCommand
                 partitions.Count,
                 partitions.Any(lag => lag.IsBeyondEnd) ? new Shown(records, $"{records}, and beyond the end", Tone.Bad) : records,
                 LagCell.ShowSeconds(seconds),
-                LagCell.ShowCommitTime(byCommit[true].Max(lag => measured.Offsets[lag.Partition].CommittedAtMs)),
+                LagCell.ShowCommitTime(byCommit[true].Max(lag => measured.Offsets.GetValueOrDefault(lag.Partition).CommittedAtMs)),
                 byCommit[false].Count(),
-                byCommit[false].Sum(lag => lag.Records),
-                .. trend?.Update(group.Group, records, byCommit[true].Sum(lag => lag.EndOffset)) ?? [],
+                partitions.Where(lag => !lag.HasPosition).Sum(lag => lag.Records),
+                .. trend?.Update(group.Group, [.. partitions.Where(lag => lag.HasPosition || lag.Records is null)], measured.ResetAtMs)
+                    ?? [],
+                .. LossCells(partitions).Take(losses.Length),
             ]);
         }
     }
 
     private static void ShowPartitions(CommandContext context, List<GroupLag> lags, LagTrend? trend)
     {
+        var losses = LossColumns(context, lags);
         using var rows = context.List(
             lags.Count == 0 ? "No groups." : "No committed offsets.",
             [
@@ -109,6 +127,7 @@ internal static class OffsetsLagCommand
                 "lagSeconds|behind",
                 "lastCommit",
                 .. trend is null ? [] : LagTrend.Columns,
+                .. losses,
             ]
         );
         foreach (var measured in lags)
@@ -125,7 +144,8 @@ internal static class OffsetsLagCommand
                     LagCell.ShowRecords(lag),
                     LagCell.ShowSeconds(lag.LagSeconds),
                     LagCell.ShowCommitTime(measured.Offsets.GetValueOrDefault(lag.Partition).CommittedAtMs),
-                    .. trend?.Update($"{group.Group} {lag.Partition}", lag.Records, lag.EndOffset) ?? [],
+                    .. trend?.Update($"{group.Group} {lag.Partition}", [lag], measured.ResetAtMs) ?? [],
+                    .. LossCells([lag]).Take(losses.Length),
                 ]);
             }
         }

@@ -1,0 +1,21 @@
+using System.Runtime.InteropServices;
+using LogCluster.Core;
+
+namespace LogCluster.Coordinators.Groups.Offsets;
+
+/// <summary>Looks up the offsets of partitions at their leaders, for the group coordinator. Thread-safe.</summary>
+public interface ILogRanges
+{
+    /// <summary>Returns the log start offset of each partition, in order; null if neither its leader nor this node knows it.</summary>
+    ValueTask<long?[]> FindStartsAsync(List<TopicPartition> asked);
+
+    /// <summary>Returns the offset range of each partition, in order; null if its leader does not respond.</summary>
+    Task<LogRange?[]> FindRangesAsync(List<TopicPartition> asked);
+}
+
+/// <summary>The log start offset and the high watermark of a partition.</summary>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct LogRange(long Start, long End)
+{
+    public bool IsEmpty => Start >= End;
+}
