@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
