@@ -38,8 +38,16 @@ public static class FetchedRecords
                     $"{partition}: the batch at {header.BaseOffset} has leader epoch {header.LeaderEpoch}, the one before has {epoch}"
                 );
             epoch = header.LeaderEpoch.Value;
-            order?.OnBatch(header);
-            CheckRecords(cluster, partition, batches.Current, sent, order);
+            if (header is { RecordCount: 0, LeaderEpoch.Value: 0 })
+            {
+                partition.OnInheritedOffsets(header.BaseOffset, header.NextOffset);
+            }
+            else
+            {
+                order?.OnBatch(header);
+                CheckRecords(cluster, partition, batches.Current, sent, order);
+            }
+
             next = header.NextOffset;
         }
 

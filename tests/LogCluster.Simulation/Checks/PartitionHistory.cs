@@ -7,10 +7,16 @@ namespace LogCluster.Simulation.Checks;
 /// </summary>
 public sealed class PartitionHistory
 {
+    /// <summary>More records than a run writes to one partition.</summary>
+    private const int RecordsMax = 100_000;
+
     private readonly ClusterHistory _cluster;
     private readonly List<Entry> _entries = [];
     private readonly Dictionary<long, long> _offsetOf = [];
     private int _leaderEpoch = -1;
+
+    /// <summary>The offset of the first entry. A recreated topic may start beyond the gap of an unknown end offset.</summary>
+    private long _firstOffset;
 
     internal PartitionHistory(ClusterHistory cluster, TopicHistory topic, int index)
     {
@@ -50,12 +56,12 @@ public sealed class PartitionHistory
         if (keptEnd < 0)
             DurableEnd = 0;
         CertainEnd = Math.Max(DurableEnd, Math.Min(keptEnd, CertainEnd));
-        for (var i = (int)DurableEnd; i < _entries.Count; i++)
+        for (var i = IndexOf(DurableEnd); i < _entries.Count; i++)
         {
             // Records that no client has read since the previous loss prove nothing: others may have replaced them.
             if (!_entries[i].IsCertain)
                 Forget(i);
-            else if (i >= CertainEnd)
+            else if (_firstOffset + i >= CertainEnd)
                 _entries[i] = _entries[i] with { IsCertain = false };
         }
     }
@@ -84,6 +90,15 @@ public sealed class PartitionHistory
         CertainEnd = Math.Max(CertainEnd, DurableEnd);
         if (sent.LossCount == LossCount)
             CertainEnd = Math.Max(CertainEnd, end);
+    }
+
+    /// <summary>A client read an empty batch. Only a recreated topic has one, below all of its records.</summary>
+    public void OnInheritedOffsets(long fromOffset, long endOffset)
+    {
+        if (fromOffset % int.MaxValue != 0 || !_cluster.Topics.Any(other => other.Name == Topic.Name && other.Ordinal < Topic.Ordinal))
+            throw Fail($"the batch at {fromOffset} is empty, but is not the start of a recreated topic");
+        if (_offsetOf.Values.Any(offset => offset < endOffset))
+            throw Fail($"the empty batch below {endOffset} hides a record");
     }
 
     /// <summary>A client read a record.</summary>
@@ -134,10 +149,10 @@ public sealed class PartitionHistory
         if (Topic.Plan.RetentionBytes is not null)
             return;
         var before = offset >= 0 ? Math.Min(offset, sent.CertainEnd) : sent.CertainEnd;
-        for (var i = 0; i < Math.Min(before, _entries.Count); i++)
+        for (var i = 0; i < Math.Min(before - _firstOffset, _entries.Count); i++)
         {
             if (_entries[i].IsCertain && _entries[i].TimestampMs >= wantedMs)
-                throw Fail($"offset {offset} was found for time {wantedMs}, but {i} has {_entries[i].TimestampMs}");
+                throw Fail($"offset {offset} was found for time {wantedMs}, but {_firstOffset + i} has {_entries[i].TimestampMs}");
         }
     }
 
@@ -148,10 +163,17 @@ public sealed class PartitionHistory
     /// <summary>True if the record was last seen at this offset.</summary>
     public bool Has(long recordId, long offset) => EntryAt(offset).RecordId == recordId;
 
-    private Entry EntryAt(long offset) => offset >= 0 && offset < _entries.Count ? _entries[(int)offset] : Entry.Unknown;
+    private int IndexOf(long offset) => (int)Math.Clamp(offset - _firstOffset, 0, int.MaxValue);
+
+    private Entry EntryAt(long offset) =>
+        offset >= _firstOffset && IndexOf(offset) < _entries.Count ? _entries[IndexOf(offset)] : Entry.Unknown;
 
     private void Note(long offset, long recordId, long timestampMs, int epoch, KnownState sent)
     {
+        if (_entries.Count == 0)
+            _firstOffset = Math.Max(0, offset - RecordsMax);
+        if (offset < _firstOffset)
+            throw Fail($"record {recordId} is at offset {offset}, below the gap that ends at {_firstOffset}");
         var known = EntryAt(offset);
         var isCertain = sent.LossCount == LossCount || known.IsCertain || offset < DurableEnd;
         var isSame = known.RecordId == recordId && !(known.Epoch >= 0 && epoch >= 0 && known.Epoch != epoch);
@@ -169,19 +191,19 @@ public sealed class PartitionHistory
 
         if (_offsetOf.TryGetValue(recordId, out var other) && other != offset)
         {
-            if (_entries[(int)other].IsCertain)
+            if (_entries[IndexOf(other)].IsCertain)
                 throw Fail($"record {recordId} is at offset {other} and again at {offset}");
             ForgetUncertainFrom(other);
         }
 
-        while (_entries.Count <= offset)
+        while (_entries.Count <= IndexOf(offset))
             _entries.Add(Entry.Unknown);
         // The record has its old epoch, so it survived, and so did all records before it.
         if (isCertain && known.RecordId != 0 && !known.IsCertain && known.Epoch >= 0 && known.Epoch == epoch)
             MakeCertainBelow(offset);
         // An acknowledgement after a loss may mean the old copy or a new one.
         var knownEpoch = known.IsCertain ? known.Epoch : -1;
-        _entries[(int)offset] = new Entry(
+        _entries[IndexOf(offset)] = new Entry(
             recordId,
             timestampMs >= 0 ? timestampMs : known.TimestampMs,
             epoch >= 0 ? epoch : knownEpoch,
@@ -192,24 +214,24 @@ public sealed class PartitionHistory
 
     private void MakeCertainBelow(long offset)
     {
-        for (var i = 0; i < offset; i++)
+        for (var i = 0; i < IndexOf(offset); i++)
             _entries[i] = _entries[i] with { IsCertain = true };
     }
 
     /// <summary>The record at this offset is lost, so all uncertain records after it are lost too.</summary>
     private void ForgetUncertainFrom(long offset)
     {
-        for (var i = (int)offset; i < _entries.Count; i++)
+        for (var i = IndexOf(offset); i < _entries.Count; i++)
         {
             if (!_entries[i].IsCertain)
                 Forget(i);
         }
     }
 
-    private void Forget(int offset)
+    private void Forget(int index)
     {
-        _offsetOf.Remove(_entries[offset].RecordId);
-        _entries[offset] = Entry.Unknown;
+        _offsetOf.Remove(_entries[index].RecordId);
+        _entries[index] = Entry.Unknown;
     }
 
     /// <param name="IsCertain">A client saw the record since the last power loss, or the record was durable then.</param>

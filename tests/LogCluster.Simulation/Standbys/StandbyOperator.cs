@@ -82,7 +82,8 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
     {
         // A switchover has nothing to discard.
         standby.MayDiscard = _ => command == StandbyCommand.Failover;
-        if (await ExecuteAsync(new() { Command = command }) is not null)
+        // The ledger checks that each event's number is its offset, also for the events after a failover.
+        if (await ExecuteAsync(new() { Command = command, OffsetGap = 0 }) is not null)
             return false;
         StandbyState state;
         while ((state = (await DescribeAsync()).State) is not { Role: StandbyRole.None or StandbyRole.Following, Promotion: not null })
