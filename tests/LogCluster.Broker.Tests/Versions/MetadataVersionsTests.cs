@@ -37,6 +37,50 @@ public sealed class MetadataVersionsTests
     }
 
     [Fact]
+    public void Cached_descriptions_follow_the_version_and_each_change_of_the_topic()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            var id = await connection.CreateTopicAsync("a");
+            await AssertDescribedAsync(partitions: 1);
+            var growth = new CreatePartitionsRequest
+            {
+                TimeoutMs = 10_000,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = "a",
+                        Count = 3,
+                        Assignments = null,
+                    },
+                ],
+            };
+            Assert.Equal(ErrorCode.None, (await connection.CallAsync(growth, version: 3)).Results[0].ErrorCode);
+            await AssertDescribedAsync(partitions: 3);
+            await connection.CallAsync(new DeleteTopicsRequest { TimeoutMs = 10_000, TopicNames = ["a"] }, version: 5);
+            id = await connection.CreateTopicAsync("a", partitions: 2);
+            await AssertDescribedAsync(partitions: 2);
+
+            async Task AssertDescribedAsync(int partitions)
+            {
+                var withOperations = Ask("a");
+                withOperations.IncludeTopicAuthorizedOperations = true;
+                for (short version = 0; version <= MetadataRequest.HighestVersion; version++)
+                {
+                    foreach (var request in version >= 8 ? [Ask("a"), withOperations, Ask("a")] : new[] { Ask("a"), Ask("a") })
+                    {
+                        var topic = Assert.Single((await connection.CallAsync(request, version)).Topics);
+                        Assert.Equal((partitions, version >= 10 ? id : Uuid.Zero), (topic.Partitions.Count, topic.TopicId));
+                        Assert.Equal(request == withOperations, topic.TopicAuthorizedOperations != int.MinValue);
+                    }
+                }
+            }
+        });
+    }
+
+    [Fact]
     public void A_topic_id_is_described_once_whatever_names_stand_beside_it()
     {
         using var broker = new TestBroker();

@@ -91,8 +91,8 @@ internal sealed class GatewayClient : IRequestRouter
         if (await (_named is { } broker ? PassAsync(call, broker) : RouteTable.RunAsync(call)) is not { } response)
             return null;
         new ClusterView(Node.Advertised, context, showsNodes: _named is not null).Apply(response);
-        if ((request, response) is (MetadataRequest asked, MetadataResponse given) && _named is null)
-            Node.Table.Stranded?.OnMetadata(asked, given, context);
+        if (response is MetadataResponse given && _named is null)
+            Node.Table.Stranded?.OnMetadata(given, context, leadsRequestedPartition: _ => true);
         await call.WaitForMemoryAsync();
         return context.Write(response, context.Version);
     }

@@ -46,15 +46,12 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
     /// <summary>
     /// Starts tracking a client after a Metadata request, if this node is the only broker or leads a requested partition.
     /// </summary>
-    internal void OnMetadata(MetadataRequest request, MetadataResponse response, RequestContext context)
+    internal void OnMetadata(MetadataResponse response, RequestContext context, Predicate<NodeId> leadsRequestedPartition)
     {
         var own = response.Brokers.Find(broker => broker.NodeId == self.Value || broker.NodeId == GatewaySettings.BrokerId);
         if (own is null || IsDialled(own, context.Connection.Local) || context.ClientId?.Length > ClientIdLengthMax)
             return;
-        if (
-            response.Brokers.Count == 1
-            || (request.Topics is not null && response.Topics.Exists(topic => topic.Partitions.Exists(one => one.LeaderId == own.NodeId)))
-        )
+        if (response.Brokers.Count == 1 || leadsRequestedPartition(self))
             Expect(context, new(own.Host, own.Port));
     }
 

@@ -25,6 +25,7 @@ public sealed class MetadataHandler(
     private const short NullNameVersion = 12;
 
     private readonly bool _autoCreate = config.AutoCreateTopicsEnable;
+    private readonly TopicDescriptions _descriptions = new();
 
     protected override Admission Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
 
@@ -56,22 +57,16 @@ public sealed class MetadataHandler(
         }
 
         response.ControllerId = advertised.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
+        // A gateway rewrites the leaders, and the authorized operations differ between users.
+        var usesCache = context.Relay.Router is null && !request.IncludeTopicAuthorizedOperations;
         response.Topics = wanted is null
             ?
             [
                 .. image
-                    .Topics.Values.Where(topic =>
-                        (request.WantsHidden || !image.IsHidden(topic.Name))
-                        && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
-                    )
-                    .Select(topic => Describe(image, topic)),
+                    .Topics.Values.Where(topic => IsShown(topic) && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)))
+                    .Select(Describe),
             ]
-            :
-            [
-                .. wanted
-                    .DistinctBy(topic => (topic.TopicId.IsZero ? topic.Name : null, topic.TopicId))
-                    .Select(topic => Find(image, topic, failures, context, request.WantsHidden)),
-            ];
+            : [.. wanted.DistinctBy(topic => (topic.TopicId.IsZero ? topic.Name : null, topic.TopicId)).Select(Find)];
         foreach (
             var topic in response.Topics.Where(topic =>
                 request.IncludeTopicAuthorizedOperations && topic.ErrorCode != ErrorCode.TopicAuthorizationFailed
@@ -80,8 +75,33 @@ public sealed class MetadataHandler(
             topic.TopicAuthorizedOperations = access.OperationsOn(Resource.Topic(topic.Name ?? ""));
         // A gateway gives its client another address.
         if (context is { Relay.Router: null, Connection.Forwarded: null })
-            context.Table.Stranded?.OnMetadata(request, response, context);
+            context.Table.Stranded?.OnMetadata(response, context, LeadsRequestedPartition);
         return response;
+
+        bool IsShown(TopicImage topic) => request.WantsHidden || !image.IsHidden(topic.Name);
+
+        MetadataResponse.MetadataResponseTopic Describe(TopicImage topic) =>
+            usesCache ? _descriptions.GetEncoded(image, topic, context.Version) : TopicDescriptions.Describe(image, topic);
+
+        MetadataResponse.MetadataResponseTopic Find(MetadataRequest.MetadataRequestTopic entry)
+        {
+            var topic = IsById(entry) ? image.FindTopic(entry.TopicId) : image.FindTopic(entry.Name!);
+            var denial = access.CheckTopic(AclOperation.Describe, IsById(entry), entry.TopicId, entry.Name);
+            if (topic is not null && denial is null && IsShown(topic))
+                return Describe(topic);
+            if (topic is not null && denial is null && !IsById(entry))
+                return TopicDescriptions.DescribeHidden(image, topic);
+            return DescribeError(entry, denial, failures, context.Version);
+        }
+
+        bool LeadsRequestedPartition(NodeId broker) =>
+            wanted is not null
+            && response.Topics.Exists(described =>
+                described.ErrorCode == ErrorCode.None
+                && image.Topics[described.Name!] is var topic
+                && IsShown(topic)
+                && topic.Partitions.Values.Any(partition => image.LeaderForClients(partition) == broker)
+            );
     }
 
     private async Task<SortedDictionary<string, ErrorCode>?> CreateMissingAsync(
@@ -112,27 +132,22 @@ public sealed class MetadataHandler(
         return failures;
     }
 
-    private static MetadataResponse.MetadataResponseTopic Find(
-        MetadataImage image,
+    private static bool IsById(MetadataRequest.MetadataRequestTopic wanted) => wanted.Name is null || !wanted.TopicId.IsZero;
+
+    private static MetadataResponse.MetadataResponseTopic DescribeError(
         MetadataRequest.MetadataRequestTopic wanted,
+        Fault? denial,
         SortedDictionary<string, ErrorCode>? failures,
-        RequestContext context,
-        bool wantsHidden
+        short version
     )
     {
-        var byId = wanted.Name is null || !wanted.TopicId.IsZero;
-        var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
-        var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
-        if (topic is not null && denial is null && (wantsHidden || !image.IsHidden(topic.Name)))
-            return Describe(image, topic);
-        if (topic is not null && denial is null && !byId)
-            return DescribeHidden(image, topic);
+        var byId = IsById(wanted);
         var error =
             byId ? ErrorCode.UnknownTopicId
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
             : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
             : ErrorCode.UnknownTopicOrPartition;
-        var unnamed = context.Version >= NullNameVersion ? null : "";
+        var unnamed = version >= NullNameVersion ? null : "";
         return new()
         {
             ErrorCode = denial?.Code ?? error,
@@ -140,37 +155,4 @@ public sealed class MetadataHandler(
             TopicId = wanted.TopicId,
         };
     }
-
-    /// <summary>
-    /// Describes a hidden topic as having no leaders. After an error for the whole topic, librdkafka postpones its next
-    /// JoinGroup request, and so stops consuming its other topics.
-    /// </summary>
-    private static MetadataResponse.MetadataResponseTopic DescribeHidden(MetadataImage image, TopicImage topic)
-    {
-        var described = Describe(image, topic);
-        foreach (var partition in described.Partitions)
-            (partition.ErrorCode, partition.LeaderId) = (ErrorCode.LeaderNotAvailable, NodeId.None.Value);
-        return described;
-    }
-
-    private static MetadataResponse.MetadataResponseTopic Describe(MetadataImage image, TopicImage topic) =>
-        new()
-        {
-            Name = topic.Name,
-            TopicId = topic.Id,
-            IsInternal = SystemTopic.IsInternalName(topic.Name),
-            Partitions = [.. topic.Partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
-        };
-
-    private static MetadataResponse.MetadataResponsePartition Describe(MetadataImage image, int index, PartitionImage partition) =>
-        new()
-        {
-            PartitionIndex = index,
-            ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
-            LeaderId = image.LeaderForClients(partition).Value,
-            LeaderEpoch = partition.LeaderEpoch.Value,
-            ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
-            IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
-            OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
-        };
 }

@@ -9,6 +9,12 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
 
     public void Emit(bool isMessage)
     {
+        var isCacheable = message
+            .Structs.Concat([message.Body])
+            .SelectMany(owner => owner.Fields)
+            .Any(field => field.Cacheable && field.Type.StructName == type.Name);
+        if (isCacheable)
+            EmitCache();
         code.Open($"{(isMessage ? "public" : "internal")} void Write(WireWriter writer, short version)");
         if (isMessage)
         {
@@ -16,10 +22,27 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
             code.Indented($"MessageRules.NoSuchVersion(\"{message.Name}\", version);");
         }
 
+        if (isCacheable)
+        {
+            code.Open("if (_encoded is not null)");
+            code.Line("_encoded.Write(writer, version);");
+            code.Line("return;");
+            code.Close();
+        }
+
         foreach (var field in _fields.Where(field => !field.IsTagged))
             EmitField(field);
         EmitTags();
         code.Close();
+    }
+
+    private void EmitCache()
+    {
+        code.Line("private EncodedPart? _encoded;");
+        code.Line();
+        code.Line("/// <summary>Encodes this part once. Later writes require the same version, and ignore the properties.</summary>");
+        code.Line("public void CacheEncoding(short version) => _encoded = new(Write, version);");
+        code.Line();
     }
 
     private void EmitField(FieldContext field)

@@ -22,6 +22,9 @@ internal sealed record FieldSchema
     /// <summary>Whether the field uses the classic, non-compact encoding even in flexible versions.</summary>
     public bool Classic { get; init; }
 
+    /// <summary>Whether the field's type can cache its encoded bytes, so that many messages reuse them.</summary>
+    public bool Cacheable { get; init; }
+
     public string? Comment { get; init; }
 
     public SourcePosition Position { get; init; }

@@ -273,6 +273,7 @@ internal sealed class SchemaParser
             "ignorable" => field with { Ignorable = true },
             "tag" => field with { Tag = _reader.ReadInt("the tag") },
             "classic" => field with { Classic = true },
+            "cacheable" when field.Type is { StructName: not null, IsShared: false } => field with { Cacheable = true },
             _ => throw new SchemaSyntaxException($"'{word.Text}' is no modifier of a field", word.Position),
         };
     }
