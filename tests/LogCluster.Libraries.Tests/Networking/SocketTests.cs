@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Text;
 using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Networking.Tests;
@@ -73,6 +74,26 @@ public sealed class SocketTests
             Assert.Equal(1, socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive))
         );
         Assert.Equal(30, outgoing.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime));
+    }
+
+    [Theory]
+    [InlineData("127.0.0.1", true)]
+    [InlineData("0.0.0.0", false)]
+    public async Task Only_a_loopback_listener_overrides_the_congestion_control(string host, bool isOverridden)
+    {
+        const int TcpCongestion = 13;
+        using var listener = ListeningSockets.Open(new PeerAddress(host, 0), backlog: 5).Single();
+        var address = new IPEndPoint(IPAddress.Loopback, ((IPEndPoint)listener.LocalEndPoint!).Port);
+        using var outgoing = await OutgoingSockets.ConnectAsync(address, CancellationToken.None);
+        using var accepted = await listener.AcceptAsync();
+        Assert.Equal(isOverridden ? "reno" : AlgorithmOf(outgoing), AlgorithmOf(accepted));
+
+        static string AlgorithmOf(Socket socket)
+        {
+            var name = new byte[16];
+            socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpCongestion, name);
+            return Encoding.ASCII.GetString(name).TrimEnd('\0');
+        }
     }
 
     private async Task AssertAcceptsOnLoopbacksAsync(IFrameListener listener)

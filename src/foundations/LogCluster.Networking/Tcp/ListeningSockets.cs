@@ -68,6 +68,8 @@ public static class ListeningSockets
                 socket.DualMode = true;
             // Accepted connections inherit it. As in Kafka, the operating system decides when to probe them.
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, optionValue: true);
+            if (OperatingSystem.IsLinux() && IPAddress.IsLoopback(endPoint.Address))
+                DisablePacing(socket);
             socket.Bind(endPoint);
             socket.Listen(backlog);
             return socket;
@@ -81,6 +83,24 @@ public static class ListeningSockets
             )
                 return null;
             throw;
+        }
+    }
+
+    /// <summary>
+    /// Selects Reno as the congestion control of a loopback listener, whose connections have no link to congest. If the system default is
+    /// BBR, its pacing timers add half to the CPU time of a large fetch. A fixed send buffer would also avoid them, but limits throughput
+    /// on links with high latency. Changing the algorithm after the accept does not stop the pacing.
+    /// </summary>
+    private static void DisablePacing(Socket listener)
+    {
+        const int TcpCongestion = 13;
+        try
+        {
+            listener.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpCongestion, "reno"u8);
+        }
+        catch (SocketException)
+        {
+            // net.ipv4.tcp_allowed_congestion_control can forbid it, and the system default also works.
         }
     }
 }
