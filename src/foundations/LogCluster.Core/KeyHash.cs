@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
+using System.Runtime.CompilerServices;
 
 namespace LogCluster.Core;
 
@@ -23,6 +24,7 @@ public readonly struct KeyHash(ulong seed0, ulong seed1)
         return new UInt128(upper: state.Finish(0, 0xdd), lower);
     }
 
+    /// <summary>The methods are inlined, so that the state stays in registers.</summary>
     private struct State(ulong seed0, ulong seed1)
     {
         private ulong _v0 = seed0 ^ 0x736f6d6570736575;
@@ -30,6 +32,7 @@ public readonly struct KeyHash(ulong seed0, ulong seed1)
         private ulong _v2 = seed0 ^ 0x6c7967656e657261;
         private ulong _v3 = seed1 ^ 0x7465646279746573;
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         public void Add(ulong word)
         {
             _v3 ^= word;
@@ -37,6 +40,7 @@ public readonly struct KeyHash(ulong seed0, ulong seed1)
             _v0 ^= word;
         }
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         public ulong Finish(ulong with2, ulong with1)
         {
             _v2 ^= with2;
@@ -45,6 +49,7 @@ public readonly struct KeyHash(ulong seed0, ulong seed1)
             return _v0 ^ _v1 ^ _v2 ^ _v3;
         }
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         private void Mix(int rounds)
         {
             for (var i = 0; i < rounds; i++)

@@ -233,6 +233,33 @@ public sealed class CompactionTests
         Assert.Equal(Enumerable.Repeat("new", 1_000), Records(test).Select(record => record.Value));
     }
 
+    /// <summary>Depending on the seed, the offset map grows or fills up, and its bitmap covers all or only some offsets.</summary>
+    [Fact]
+    public void Exactly_the_latest_records_remain_for_any_number_of_keys_and_any_memory()
+    {
+        for (var seed = 0; seed < 20; seed++)
+        {
+            var random = new Random(seed);
+            var test = new TestLog(CompactedLog.Config with { SegmentBytes = 1 << 20 });
+            var (keyCount, keysBytesMax) = (random.Next(1, 100 << (seed % 8)), random.Next(1 << (14 + (seed % 7))));
+            var written = new List<(string Key, string? Value)>();
+            for (var round = 0; round < 2; round++)
+            {
+                for (var batch = 0; batch < 20; batch++)
+                {
+                    written.AddRange(
+                        Enumerable.Range(written.Count, 500).Select(index => ($"{random.Next(keyCount)}", (string?)$"{index}"))
+                    );
+                    test.Append(TestBatch.Keyed([.. written[^500..]]));
+                }
+
+                while (test.Log.CompactedOffset != test.Log.LogEndOffset)
+                    Assert.True(Compaction(test, keysBytesMax: keysBytesMax).Run().Sum() > 0);
+                Assert.Equal(Enumerable.Reverse(written).DistinctBy(record => record.Key).Reverse(), Records(test));
+            }
+        }
+    }
+
     /// <summary>KAFKA-4529: the memory for keys is full before the tombstone, but its segment is rewritten.</summary>
     [Fact]
     public void A_tombstone_does_not_go_together_with_the_value_that_it_deletes()

@@ -37,10 +37,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             yield break;
         // The marker of a transaction may be in a later segment than its records.
         var aborted = view.Segments.SelectMany(segment => segment.Transactions.Entries).ToList();
-        using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset)
-        {
-            EndOffset = range.FirstDirtyOffset,
-        };
+        using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range);
         foreach (var bytes in ReadKeys(latest, view, segments, new CompactedTransactions(aborted)))
             yield return bytes;
         if (latest.EndOffset == range.FirstDirtyOffset)
