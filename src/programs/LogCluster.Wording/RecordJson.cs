@@ -10,22 +10,32 @@ namespace LogCluster.Wording;
 /// <summary>Converts records to and from JSON objects.</summary>
 public static class RecordJson
 {
-    public static void Write(Utf8JsonWriter json, ConsumedRecord record, BytesInJson bytes, Action<Utf8JsonWriter>? more = null)
+    private static readonly JsonEncodedText Topic = JsonEncodedText.Encode("topic");
+    private static readonly JsonEncodedText Partition = JsonEncodedText.Encode("partition");
+    private static readonly JsonEncodedText Offset = JsonEncodedText.Encode("offset");
+    private static readonly JsonEncodedText LeaderEpoch = JsonEncodedText.Encode("leaderEpoch");
+    private static readonly JsonEncodedText Timestamp = JsonEncodedText.Encode("timestamp");
+    private static readonly JsonEncodedText TimestampType = JsonEncodedText.Encode("timestampType");
+    private static readonly JsonEncodedText Key = JsonEncodedText.Encode("key");
+    private static readonly JsonEncodedText Value = JsonEncodedText.Encode("value");
+    private static readonly JsonEncodedText Headers = JsonEncodedText.Encode("headers");
+
+    public static void Write(Utf8JsonWriter json, in BorrowedRecord record, BytesInJson bytes, Action<Utf8JsonWriter>? more = null)
     {
         json.WriteStartObject();
-        json.WriteString("topic", record.Partition.Topic);
-        json.WriteNumber("partition", record.Partition.Partition);
-        json.WriteNumber("offset", record.Offset);
-        json.WriteNumber("leaderEpoch", record.LeaderEpoch);
-        json.WriteNumber("timestamp", record.TimestampMs);
-        json.WriteString("timestampType", record.TimestampType.ToString());
-        json.WritePropertyName("key");
+        json.WriteString(Topic, record.Partition.Topic);
+        json.WriteNumber(Partition, record.Partition.Partition);
+        json.WriteNumber(Offset, record.Offset);
+        json.WriteNumber(LeaderEpoch, record.LeaderEpoch);
+        json.WriteNumber(Timestamp, record.TimestampMs);
+        json.WriteString(TimestampType, Enum.GetName(record.TimestampType));
+        json.WritePropertyName(Key);
         WriteBytes(json, record.Key, bytes);
-        json.WritePropertyName("value");
+        json.WritePropertyName(Value);
         WriteBytes(json, record.Value, bytes);
         WriteContent(json, "key", record.KeyContent);
         WriteContent(json, "value", record.ValueContent);
-        json.WriteStartArray("headers");
+        json.WriteStartArray(Headers);
         foreach (var (name, value) in record.Headers)
         {
             json.WriteStartArray();
@@ -35,7 +45,7 @@ public static class RecordJson
         }
 
         json.WriteEndArray();
-        if (MessageHead.Find(record.Headers) is { } head)
+        if (record.Headers.Count > 0 && MessageHead.Find(record.Headers) is { } head)
         {
             json.WritePropertyName("amqp");
             head.WriteTo(json);
@@ -91,24 +101,28 @@ public static class RecordJson
             json.WriteRawValue(content.Json, skipInputValidation: true);
     }
 
-    private static void WriteBytes(Utf8JsonWriter json, byte[]? value, BytesInJson bytes)
+    private static void WriteBytes(Utf8JsonWriter json, NullableBytes value, BytesInJson bytes)
     {
-        if (value is null)
+        if (value.IsNull)
         {
             json.WriteNullValue();
         }
         else if (bytes == BytesInJson.Base64)
         {
-            json.WriteBase64StringValue(value);
+            json.WriteBase64StringValue(value.Span);
         }
-        else if (bytes == BytesInJson.Text || IsText(value))
+        else if (IsText(value.Span))
         {
-            json.WriteStringValue(Encoding.UTF8.GetString(value));
+            json.WriteStringValue(value.Span);
+        }
+        else if (bytes == BytesInJson.Text)
+        {
+            json.WriteStringValue(Encoding.UTF8.GetString(value.Span));
         }
         else
         {
             json.WriteStartObject();
-            json.WriteBase64String("base64", value);
+            json.WriteBase64String("base64", value.Span);
             json.WriteEndObject();
         }
     }

@@ -16,6 +16,21 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
         Assert.Equal(["one", "two", "three"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines);
     }
 
+    /// <summary>The second line looks as if it had a schema id, so the rest of its batch is not printed straight from the batch.</summary>
+    [Theory]
+    [InlineData("", 0, 4)]
+    [InlineData("--count 1", 0, 1)]
+    [InlineData("--count 3 --follow", 0, 3)]
+    [InlineData("--count 4 --follow", 0, 4)]
+    [InlineData("--from 1 --to 3", 1, 3)]
+    public async Task A_batch_with_plain_and_decodable_records_keeps_its_order_and_limits(string range, int from, int to)
+    {
+        string[] lines = ["a", "\0\0\0\0\u0001b", "c", "d"];
+        var topic = await live.NewTopicAsync();
+        (await Logctl.RunAsync($"produce {topic}", string.Join('\n', lines))).Succeeded();
+        Assert.Equal(lines[from..to], (await Logctl.RunAsync($"consume {topic} {range}")).Succeeded().Lines);
+    }
+
     [Fact]
     public async Task A_terminal_shows_progress_after_a_second()
     {

@@ -33,12 +33,8 @@ public sealed record ConsumedRecord(
     /// <summary>The place of the record, as TOPIC:PARTITION:OFFSET.</summary>
     public string Address => $"{Partition.Topic}:{Partition.Partition}:{Offset}";
 
-    public static ConsumedRecord From(TopicPartition partition, in RecordBatchHeader batch, in RecordView record)
-    {
-        var headers = new List<KeyValuePair<string, byte[]?>>(record.Headers.Count);
-        foreach (var header in record.Headers)
-            headers.Add(new(header.Key, header.Value.ToArray()));
-        return new ConsumedRecord(
+    public static ConsumedRecord From(TopicPartition partition, in RecordBatchHeader batch, in RecordView record) =>
+        new(
             partition,
             record.Offset,
             batch.LeaderEpoch.Value,
@@ -46,15 +42,24 @@ public sealed record ConsumedRecord(
             batch.TimestampType,
             record.Key.ToArray(),
             record.Value.ToArray(),
-            headers
+            CopyHeaders(record)
         )
         {
             Producer = batch.HasProducerId ? (batch.ProducerId, batch.ProducerEpoch, batch.IsTransactional) : null,
         };
+
+    internal static KeyValuePair<string, byte[]?>[] CopyHeaders(in RecordView record)
+    {
+        if (record.Headers.Count == 0)
+            return [];
+        var (headers, count) = (new KeyValuePair<string, byte[]?>[record.Headers.Count], 0);
+        foreach (var header in record.Headers)
+            headers[count++] = new(header.Key, header.Value.ToArray());
+        return headers;
     }
 
     /// <summary>The value of the last header of this name; null without one.</summary>
-    public byte[]? Header(string name) => Headers.LastOrDefault(header => header.Key == name).Value;
+    public byte[]? Header(string name) => Headers.Count == 0 ? null : Headers.LastOrDefault(header => header.Key == name).Value;
 
     /// <inheritdoc cref="Header"/>
     public string? HeaderText(string name) => Header(name) is { } bytes ? Encoding.UTF8.GetString(bytes) : null;

@@ -36,12 +36,14 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         var records = new List<ConsumedRecord>();
         while (Open() is { Count: > 0 })
         {
-            _keptBytes = 0;
-            // The topic of a queue has one partition.
-            if (MayPeek && Open().FindAll(id => id.Partition == 0 && !_fetchable.Contains(id)) is [var queue, ..])
-                await cluster.Leaders.ForEachAsync([queue], (broker, _) => PeekAsync(broker, queue, records, cancellation));
-            else
-                await FetchAsync(records, cancellation);
+            try
+            {
+                await ReadNextAsync((id, batch, _) => TryCollectBatch(id, batch, records), cancellation);
+            }
+            finally
+            {
+                ReleaseResponses();
+            }
 
             foreach (var record in records)
             {
@@ -51,13 +53,77 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             }
 
             records.Clear();
-            foreach (var (partition, next) in _readTo)
-                Positions[partition] = Math.Max(Positions[partition], next);
-            _readTo.Clear();
-            if (_damage is not null)
-                throw _damage;
+            Advance();
         }
     }
+
+    /// <summary>
+    /// Like <see cref="ReadAsync"/>, but returns whole batches without copying their records. Positions advance only after all batches of a
+    /// fetch, and the cluster's throttle does not count decompression.
+    /// </summary>
+    public async IAsyncEnumerable<FetchedBatch> ReadBatchesAsync([EnumeratorCancellation] CancellationToken cancellation)
+    {
+        var batches = new List<FetchedBatch>();
+        while (Open() is { Count: > 0 })
+        {
+            try
+            {
+                await ReadNextAsync(Add, cancellation);
+                foreach (var batch in batches)
+                    yield return batch;
+            }
+            finally
+            {
+                ReleaseResponses();
+            }
+
+            batches.Clear();
+            Advance();
+        }
+
+        bool Add(TopicPartition id, RecordBatchView batch, ReadOnlyMemory<byte> bytes)
+        {
+            batches.Add(new(id, bytes, Positions[id], Ends.GetValueOrDefault(id, long.MaxValue)));
+            return true;
+        }
+    }
+
+    /// <summary>Receives a visible batch. Returns false to stop reading its partition in this fetch.</summary>
+    private delegate bool BatchCollector(TopicPartition id, RecordBatchView batch, ReadOnlyMemory<byte> bytes);
+
+    private Task ReadNextAsync(BatchCollector collect, CancellationToken cancellation)
+    {
+        _keptBytes = 0;
+        // The topic of a queue has one partition.
+        return MayPeek && Open().FindAll(id => id.Partition == 0 && !_fetchable.Contains(id)) is [var queue, ..]
+            ? cluster.Leaders.ForEachAsync([queue], (broker, _) => PeekAsync(broker, queue, collect, cancellation))
+            : FetchAsync(collect, cancellation);
+    }
+
+    /// <summary>Moves the positions past the batches that were read, and then reports any damage behind them.</summary>
+    private void Advance()
+    {
+        foreach (var (partition, next) in _readTo)
+            Positions[partition] = Math.Max(Positions[partition], next);
+        _readTo.Clear();
+        if (_damage is not null)
+            throw _damage;
+    }
+
+    private void ReleaseResponses()
+    {
+        lock (_lock)
+        {
+            _responses.ForEach(response => response.Dispose());
+            _responses.Clear();
+        }
+    }
+
+    /// <summary>Serializes the responses of different leaders.</summary>
+    private readonly Lock _lock = new();
+
+    /// <summary>The responses of the current fetch, which contain its batches.</summary>
+    private readonly List<BrokerResponse<FetchResponse>> _responses = [];
 
     /// <summary>The error to throw once the records before the damage have been returned.</summary>
     private AdminException? _damage;
@@ -87,7 +153,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> PeekAsync(
         BrokerConnection broker,
         TopicPartition id,
-        List<ConsumedRecord> records,
+        BatchCollector collect,
         CancellationToken cancellation
     )
     {
@@ -108,14 +174,14 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
 
         if (!result.IsSuccess)
             throw new AdminException($"AMQP: {result.Error.Message ?? result.Code.Describe()}.") { Error = result.Code };
-        CollectPartition(id, new() { Records = new(result.Response.Batches) }, records);
+        CollectPartition(id, new() { Records = new(result.Response.Batches) }, collect);
         if (!IsFull)
             _readTo[id] = Math.Min(result.Response.NextOffset, Ends.GetValueOrDefault(id, long.MaxValue));
         return [];
     }
 
     /// <summary>Sends one fetch to each leader, or to <c>FetchSettings.Replica</c> if set.</summary>
-    private async Task FetchAsync(List<ConsumedRecord> records, CancellationToken cancellation)
+    private async Task FetchAsync(BatchCollector collect, CancellationToken cancellation)
     {
         if (settings.Replica is not { } replica)
         {
@@ -138,15 +204,17 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                 VersionMax,
                 cluster.Timeout + TimeSpan.FromMilliseconds(settings.MaxWaitMs)
             );
-            using var response = await waiting.WaitAsync(cancellation);
+            var response = await waiting.WaitAsync(cancellation);
+            lock (_lock)
+                _responses.Add(response);
             if (cluster.Throttle is not { } throttle)
-                return await StopAtLossAsync(broker, Collect(response, records));
+                return await StopAtLossAsync(broker, Collect(response, collect));
             List<(TopicPartition, ErrorCode)> retries = [];
             await throttle.RunAsync(
                 () =>
                 {
                     _workBytes = 0;
-                    retries = Collect(response, records);
+                    retries = Collect(response, collect);
                     return _workBytes;
                 },
                 cancellation
@@ -190,11 +258,11 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         return _damage is null ? retries : [];
     }
 
-    private List<(TopicPartition, ErrorCode)> Collect(BrokerResponse<FetchResponse> response, List<ConsumedRecord> records)
+    private List<(TopicPartition, ErrorCode)> Collect(BrokerResponse<FetchResponse> response, BatchCollector collect)
     {
         var retries = new List<(TopicPartition, ErrorCode)>();
         response.Body.ErrorCode.ThrowIfError("Fetch");
-        lock (records)
+        lock (_lock)
         {
             foreach (var topic in response.Body.Responses)
             {
@@ -219,7 +287,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                                     AdminFault.DamagedRecords
                                 );
                     else
-                        CollectPartition(id, partition, records);
+                        CollectPartition(id, partition, collect);
                 }
             }
         }
@@ -227,7 +295,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         return retries;
     }
 
-    private void CollectPartition(TopicPartition id, FetchResponse.PartitionData partition, List<ConsumedRecord> records)
+    private void CollectPartition(TopicPartition id, FetchResponse.PartitionData partition, BatchCollector collect)
     {
         partition.ErrorCode.ThrowIfError($"{id} at offset {Positions[id]}");
         // Only leaders say where a log ends.
@@ -260,7 +328,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             var isAborted = aborted.Hides(batch);
             if (!isAborted && !batch.Header.IsControl)
             {
-                var isWhole = TryCollectBatch(id, batch, records);
+                var isWhole = collect(id, batch, partition.Records.Memory[(batches.Position - batch.SizeBytes)..batches.Position]);
                 if (!isWhole)
                     return;
             }
@@ -277,6 +345,10 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
 
     private static AdminException Damaged(TopicPartition id, long offset, string fault, long next) =>
         new($"{id}: the batch at offset {offset} is damaged: {fault}.", AdminFault.DamagedRecords) { NextReadable = (id, next) };
+
+    /// <summary>Returns the error for a batch whose records cannot be read; null without a fault.</summary>
+    internal static AdminException? DamageOf(TopicPartition id, in RecordBatchHeader batch, RecordFault fault) =>
+        fault == RecordFault.None ? null : Damaged(id, batch.BaseOffset, fault.Describe().TrimEnd('.'), batch.NextOffset);
 
     /// <summary>Copies the records of a batch. Returns false if it is damaged, or its rest has to wait for the next fetch.</summary>
     private bool TryCollectBatch(TopicPartition id, in RecordBatchView batch, List<ConsumedRecord> records)
@@ -300,8 +372,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             _keptBytes += record.SizeBytes + headerBytes + ReadThrottle.RecordOverheadBytes;
         }
 
-        if (reader.Fault != RecordFault.None)
-            _damage ??= Damaged(id, batch.BaseOffset, reader.Fault.Describe().TrimEnd('.'), batch.Header.NextOffset);
+        _damage ??= DamageOf(id, batch.Header, reader.Fault);
         return reader.Fault == RecordFault.None;
     }
 

@@ -33,6 +33,19 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
     private string? _outage;
     private bool _hasNoRegistry;
 
+    /// <summary>Returns false if <see cref="DecodeAsync(ConsumedRecord)"/> would certainly return the record unchanged.</summary>
+    public bool MayDecode(in BorrowedRecord record)
+    {
+        for (var i = 0; i < record.Headers.Count; i++)
+        {
+            if (record.Headers[i].Key is MessageHead.Header or SchemaTag.KeyHeader or SchemaTag.ValueHeader)
+                return true;
+        }
+
+        return !_hasNoRegistry
+            && (SchemaTag.Find(record.Key.Span, header: []) ?? SchemaTag.Find(record.Value.Span, header: [])) is not null;
+    }
+
     /// <summary>
     /// Returns the record with its key and value decoded. Decoding errors are stored in the result instead of thrown. Without a registry,
     /// schema-encoded data remains undecoded.

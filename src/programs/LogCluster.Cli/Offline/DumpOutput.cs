@@ -43,7 +43,7 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
         _line.SetLength(0);
         using (var json = new Utf8JsonWriter(_line, JsonText.Options))
         {
-            RecordJson.Write(json, record, bytes, writer => decoded?.WriteProperty(writer));
+            RecordJson.Write(json, new(record), bytes, writer => decoded?.WriteProperty(writer));
         }
 
         _array?.BeginItem();

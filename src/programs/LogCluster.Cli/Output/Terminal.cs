@@ -15,6 +15,6 @@ internal static class Terminal
     public static string ForStdout(string text) => Console.IsOutputRedirected ? text : SafeText.Escape(text, keepsLines: true);
 
     /// <inheritdoc cref="ForStdout(string)"/>
-    public static byte[]? ForStdout(byte[]? bytes) =>
-        Console.IsOutputRedirected || bytes is null ? bytes : Encoding.UTF8.GetBytes(ForStdout(Encoding.UTF8.GetString(bytes)));
+    public static ReadOnlySpan<byte> ForStdout(ReadOnlySpan<byte> bytes) =>
+        Console.IsOutputRedirected ? bytes : Encoding.UTF8.GetBytes(ForStdout(Encoding.UTF8.GetString(bytes)));
 }

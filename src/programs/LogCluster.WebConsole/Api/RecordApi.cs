@@ -101,7 +101,7 @@ internal static class RecordApi
     private static void WriteLine(ArrayBufferWriter<byte> chunk, ConsumedRecord record)
     {
         using (var json = new Utf8JsonWriter(chunk, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
-            RecordJson.Write(json, record, BytesInJson.TextIfPossible);
+            RecordJson.Write(json, new(record), BytesInJson.TextIfPossible);
         chunk.Write("\n"u8);
     }
 

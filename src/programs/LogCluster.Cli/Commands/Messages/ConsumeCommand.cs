@@ -11,6 +11,12 @@ namespace LogCluster.Cli.Commands.Messages;
 /// <summary><c>logctl consume</c>: prints the records between two positions, or continues forever.</summary>
 internal static class ConsumeCommand
 {
+    /// <summary>The response size that the partitions share. Larger ones cost more in page faults than they save in requests.</summary>
+    private const int ResponseBytesTarget = 6 << 20;
+
+    private const int PartitionBytesMin = 256 << 10;
+    private const int PartitionBytesMax = 4 << 20;
+
     /// <summary>How long printed records may stay in the buffer while more arrive.</summary>
     private static readonly TimeSpan FlushInterval = TimeSpan.FromMilliseconds(100);
 
@@ -64,7 +70,8 @@ internal static class ConsumeCommand
         }
 
         var partitions = await context.Cluster.Leaders.WithoutLostAsync(await PartitionsAsync(context, options));
-        var fetcher = new RecordFetcher(context.Cluster, new FetchSettings { IsCommittedOnly = committedOnly });
+        var partitionBytesMax = Math.Clamp(ResponseBytesTarget / Math.Max(1, partitions.Count), PartitionBytesMin, PartitionBytesMax);
+        var fetcher = new RecordFetcher(context.Cluster, new() { IsCommittedOnly = committedOnly, PartitionBytesMax = partitionBytesMax });
         // Resolves the end first, so that the start cannot lie after it by accident.
         if (!context.Get(options.Follow))
         {
@@ -75,7 +82,12 @@ internal static class ConsumeCommand
         foreach (var (partition, start) in await context.Admin.Records.ResolveAsync(from, partitions, committedOnly))
             fetcher.Positions[partition] = start;
         using var printer = options.Print.CreatePrinter(context);
-        await PrintAsync(fetcher.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);
+        await PrintAsync(
+            fetcher.ReadBatchesAsync(context.Cancellation),
+            printer,
+            printer.PrintAsync,
+            context.Get(options.Count) ?? long.MaxValue
+        );
     }
 
     private static async Task ReadAsMemberAsync(CommandContext context, ConsumeOptions options, string group, OffsetPosition start)
@@ -91,14 +103,31 @@ internal static class ConsumeCommand
     }
 
     /// <summary>Prints until the records end, the count is reached, or the user presses Ctrl-C.</summary>
-    public static async Task PrintAsync(IAsyncEnumerable<ConsumedRecord> records, RecordPrinter printer, long count)
+    public static Task PrintAsync(IAsyncEnumerable<ConsumedRecord> records, RecordPrinter printer, long count)
+    {
+        return PrintAsync(records, printer, PrintOneAsync, count);
+
+        async ValueTask<long> PrintOneAsync(ConsumedRecord record, long _)
+        {
+            await printer.PrintAsync(record);
+            return 1;
+        }
+    }
+
+    /// <param name="print">Prints at most the given number of an item's records, and returns how many it has printed.</param>
+    private static async Task PrintAsync<T>(
+        IAsyncEnumerable<T> items,
+        RecordPrinter printer,
+        Func<T, long, ValueTask<long>> print,
+        long count
+    )
     {
         using var progress = Console.IsOutputRedirected ? Progress.Start("records read") : null;
         var flushed = Stopwatch.GetTimestamp();
         try
         {
-            await using var reader = records.GetAsyncEnumerator();
-            for (var isFirst = true; count > 0; isFirst = false)
+            await using var reader = items.GetAsyncEnumerator();
+            for (var total = 0L; total < count; )
             {
                 var next = reader.MoveNextAsync();
                 if (!next.IsCompleted || Stopwatch.GetElapsedTime(flushed) > FlushInterval)
@@ -109,14 +138,14 @@ internal static class ConsumeCommand
 
                 if (!await next)
                 {
-                    if (isFirst)
+                    if (total == 0)
                         CommandContext.Errors.WriteLine("No records.");
                     return;
                 }
 
-                await printer.PrintAsync(reader.Current);
-                progress?.Add(1);
-                count--;
+                var printed = await print(reader.Current, count - total);
+                progress?.Add(printed);
+                total += printed;
             }
         }
         catch (OperationCanceledException)

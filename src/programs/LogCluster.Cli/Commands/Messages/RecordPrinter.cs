@@ -6,6 +6,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Admin.Registry;
 using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
+using LogCluster.Records;
 
 namespace LogCluster.Cli.Commands.Messages;
 
@@ -22,6 +23,7 @@ internal sealed class RecordPrinter : IDisposable
     private readonly RecordTemplate? _template;
     private readonly BufferedStream _stream = new(Console.OpenStandardOutput(), 1 << 16);
     private readonly ArrayBufferWriter<byte> _json = new();
+    private readonly Utf8JsonWriter _jsonWriter;
     private readonly RowWriter? _rows;
     private bool _any;
     private bool _hasNotedFault;
@@ -34,6 +36,7 @@ internal sealed class RecordPrinter : IDisposable
         _template = template;
         _withKeys = withKeys;
         _bytes = bytes;
+        _jsonWriter = new(_json, JsonText.Options);
         if (format is RecordFormat.Csv or RecordFormat.Table)
             _rows = RowWriter.Create(format == RecordFormat.Csv ? OutputFormat.Csv : OutputFormat.Table, output, Columns);
     }
@@ -47,10 +50,35 @@ internal sealed class RecordPrinter : IDisposable
     /// <summary>The decoder for records with a schema; null to print their raw bytes.</summary>
     public RecordSchemas? Schemas { get; init; }
 
+    private RecordSchemas? Decoder => IsHex || _format == RecordFormat.Raw ? null : Schemas;
+
+    /// <summary>
+    /// Prints up to <paramref name="countMax"/> records of a batch, and returns their count. It formats them straight from the batch, up to
+    /// the first record that must be converted or may have to wait for a schema. That record and its successors are copied.
+    /// </summary>
+    public async ValueTask<long> PrintAsync(FetchedBatch batch, long countMax)
+    {
+        var count = 0L;
+        List<ConsumedRecord>? copies = IsHex || _rows is not null || RecordDecoder.Knows(batch.Partition.Topic) ? [] : null;
+        var damage = batch.Visit(PrintOrCopy);
+        for (var i = 0; i < copies?.Count; i++)
+            await PrintAsync(copies[i]);
+        return damage is null ? count : throw damage;
+
+        bool PrintOrCopy(TopicPartition partition, in RecordBatchHeader header, in RecordView record)
+        {
+            if (copies is null && new BorrowedRecord(partition, header, record) is var borrowed && Decoder?.MayDecode(borrowed) != true)
+                Write(borrowed);
+            else
+                (copies ??= []).Add(ConsumedRecord.From(partition, header, record));
+            return ++count < countMax;
+        }
+    }
+
     public async ValueTask PrintAsync(ConsumedRecord record)
     {
-        if (Schemas is not null && !IsHex && _format != RecordFormat.Raw)
-            record = await Schemas.DecodeAsync(record);
+        if (Decoder is { } decoder)
+            record = await decoder.DecodeAsync(record);
         if (_format is not (RecordFormat.Json or RecordFormat.Jsonl) && (record.KeyContent ?? record.ValueContent) is not null)
         {
             NoteFault(record, "value", record.ValueContent);
@@ -88,6 +116,16 @@ internal sealed class RecordPrinter : IDisposable
         else if (decoded is not null && _template is null && _format is RecordFormat.Text or RecordFormat.Table or RecordFormat.Csv)
             record = record with { Key = Encoding.UTF8.GetBytes(decoded.Type), Value = Encoding.UTF8.GetBytes($"{decoded}") };
 
+        if (_rows is null)
+            Write(new(record), decoded is null ? null : decoded.WriteProperty);
+        else
+            PrintRow(record);
+    }
+
+    /// <summary>Prints a record in any format other than rows.</summary>
+    /// <param name="more">Adds properties to a JSON object.</param>
+    private void Write(in BorrowedRecord record, Action<Utf8JsonWriter>? more = null)
+    {
         switch (_format)
         {
             case var _ when _template is not null:
@@ -96,21 +134,18 @@ internal sealed class RecordPrinter : IDisposable
             case RecordFormat.Text:
                 if (_withKeys)
                 {
-                    _stream.Write(Terminal.ForStdout(record.Key));
+                    _stream.Write(Terminal.ForStdout(record.Key.Span));
                     _stream.WriteByte((byte)'\t');
                 }
 
-                _stream.Write(JsonColours.Paint(Terminal.ForStdout(record.Value)));
+                _stream.Write(JsonColours.Paint(Terminal.ForStdout(record.Value.Span)));
                 _stream.WriteByte((byte)'\n');
                 break;
             case RecordFormat.Raw:
-                _stream.Write(Terminal.ForStdout(record.Value));
-                break;
-            case RecordFormat.Json or RecordFormat.Jsonl:
-                PrintJson(record, decoded);
+                _stream.Write(Terminal.ForStdout(record.Value.Span));
                 break;
             default:
-                PrintRow(record);
+                WriteJson(record, more);
                 break;
         }
 
@@ -144,13 +179,14 @@ internal sealed class RecordPrinter : IDisposable
 
     private static byte[]? Hex(byte[]? bytes) => bytes is null ? null : Encoding.ASCII.GetBytes(Convert.ToHexStringLower(bytes));
 
-    private void PrintJson(ConsumedRecord record, DecodedRecord? decoded)
+    private void WriteJson(in BorrowedRecord record, Action<Utf8JsonWriter>? more)
     {
         if (_format == RecordFormat.Json)
             _stream.Write(_any ? ",\n "u8 : "["u8);
         _json.ResetWrittenCount();
-        using (var json = new Utf8JsonWriter(_json, JsonText.Options))
-            RecordJson.Write(json, record, _bytes, writer => decoded?.WriteProperty(writer));
+        _jsonWriter.Reset();
+        RecordJson.Write(_jsonWriter, record, _bytes, more);
+        _jsonWriter.Flush();
         _stream.Write(JsonColours.Paint(_json.WrittenSpan));
         if (_format == RecordFormat.Jsonl)
             _stream.WriteByte((byte)'\n');
@@ -176,6 +212,7 @@ internal sealed class RecordPrinter : IDisposable
     {
         if (_format == RecordFormat.Json)
             _stream.Write(_any ? "]\n"u8 : "[]\n"u8);
+        _jsonWriter.Dispose();
         _stream.Dispose();
         _rows?.Dispose();
     }

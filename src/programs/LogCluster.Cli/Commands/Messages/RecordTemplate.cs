@@ -17,6 +17,9 @@ internal sealed class RecordTemplate
 
     private const string Letters = "tpokvsKVShTdDe%";
 
+    /// <summary>The length of the longest 64-bit integer, with its sign.</summary>
+    private const int DigitsMax = 20;
+
     private readonly List<(byte[]? Text, char Letter)> _parts = [];
 
     private RecordTemplate() { }
@@ -44,36 +47,42 @@ internal sealed class RecordTemplate
         return template;
     }
 
-    public void Write(Stream output, ConsumedRecord record)
+    public void Write(Stream output, in BorrowedRecord record)
     {
+        Span<byte> digits = stackalloc byte[DigitsMax];
         foreach (var (text, letter) in _parts)
-            output.Write(text ?? Terminal.ForStdout(Value(record, letter)));
+            output.Write(text ?? Terminal.ForStdout(Value(record, letter, digits)));
     }
 
-    private static byte[] Value(ConsumedRecord record, char letter) =>
+    private static ReadOnlySpan<byte> Value(in BorrowedRecord record, char letter, Span<byte> digits) =>
         letter switch
         {
             't' => Encoding.UTF8.GetBytes(record.Partition.Topic),
-            'p' => Number(record.Partition.Partition),
-            'o' => Number(record.Offset),
-            'k' => record.Key ?? [],
-            'v' or 's' => record.Value ?? [],
-            'K' => Number(record.Key?.Length ?? -1),
-            'V' or 'S' => Number(record.Value?.Length ?? -1),
-            'h' => Headers(record),
-            'T' or 'd' => Number(record.TimestampMs),
+            'p' => Number(record.Partition.Partition, digits),
+            'o' => Number(record.Offset, digits),
+            'k' => record.Key.Span,
+            'v' or 's' => record.Value.Span,
+            'K' => Number(record.Key.IsNull ? -1 : record.Key.Span.Length, digits),
+            'V' or 'S' => Number(record.Value.IsNull ? -1 : record.Value.Span.Length, digits),
+            'h' => Headers(record.Headers),
+            'T' or 'd' => Number(record.TimestampMs, digits),
             'D' => Encoding.UTF8.GetBytes(TimeText.ToIso(record.TimestampMs)),
-            'e' => Number(record.LeaderEpoch),
-            _ => "%"u8.ToArray(),
+            'e' => Number(record.LeaderEpoch, digits),
+            _ => "%"u8,
         };
 
-    private static byte[] Number(long value) => Encoding.UTF8.GetBytes(value.ToString(CultureInfo.InvariantCulture));
+    private static ReadOnlySpan<byte> Number(long value, Span<byte> digits)
+    {
+        var fits = value.TryFormat(digits, out var length, provider: CultureInfo.InvariantCulture);
+        Invariant.Check(fits);
+        return digits[..length];
+    }
 
-    private static byte[] Headers(ConsumedRecord record) =>
+    private static byte[] Headers(IEnumerable<KeyValuePair<string, byte[]?>> headers) =>
         Encoding.UTF8.GetBytes(
             string.Join(
                 ',',
-                record.Headers.Select(header => $"{header.Key}={(header.Value is null ? "" : Encoding.UTF8.GetString(header.Value))}")
+                headers.Select(header => $"{header.Key}={(header.Value is null ? "" : Encoding.UTF8.GetString(header.Value))}")
             )
         );
 }
