@@ -58,6 +58,13 @@ internal sealed class CoordinatorCalls(RocketMqContext node)
         CallAsync<RocketMqGroup>(group, new InspectGroup { Group = group }, found => found.ErrorCode);
 
     /// <summary>Returns a group's committed offset; null if it has none.</summary>
+    public async Task<long?> FindCommitAsync(string group, MessageQueue queue) =>
+        // Only the lookup of one queue retries while the coordinator does not know the topic, and so lists no offsets for it.
+        await FindOffsetAsync(group, queue) is null
+            ? null
+            : (await InspectAsync(group)).Positions.Find(one => one.TopicId == queue.TopicId && one.Partition == queue.Partition)?.Offset;
+
+    /// <summary>Returns the offset at which a group continues, which may be the log start; null if its consumers decide.</summary>
     public async Task<long?> FindOffsetAsync(string group, MessageQueue queue)
     {
         if (!queue.Exists)

@@ -32,9 +32,11 @@ internal sealed class OffsetHandler(
             await local.DemandReportAsync();
         }
 
-        if (await coordinator.FindOffsetAsync(group, queue) is { } committed)
-            return Respond(committed);
-        return request.Command.Flag("setZeroIfNotFound", fallback: true) && await StartsAtZeroAsync(request, queue)
+        // A caller that turns this flag off asks for the stored commit, not for the offset at which the group continues.
+        var wantsPosition = request.Command.Flag("setZeroIfNotFound", fallback: true);
+        if (await (wantsPosition ? coordinator.FindOffsetAsync(group, queue) : coordinator.FindCommitAsync(group, queue)) is { } offset)
+            return Respond(offset);
+        return wantsPosition && await StartsAtZeroAsync(request, queue)
             ? Respond(0)
             : new(ResponseCode.NotFound) { Remark = "The group has no committed offset for this queue." };
     }
