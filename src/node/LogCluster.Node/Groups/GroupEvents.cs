@@ -52,23 +52,35 @@ public static partial class GroupEvents
         EventId = EventIds.GroupsEvicted,
         Level = LogLevel.Warning,
         Message = "Deleted the offsets of {Count} groups that were idle for at least {Duration}, because the group memory pool is nearly "
-            + "full: {Groups}. To retain offsets longer, delete unused groups or give the node more memory"
+            + "full: {Names}. To retain offsets longer, delete unused groups or give the node more memory"
     )]
-    private static partial void LogGroupsEvicted(ILogger logger, int count, Duration duration, string groups);
+    private static partial void LogGroupsEvicted(ILogger logger, int count, Duration duration, string names);
 
     public static void ReportSkipped(this ILogger logger, string group, TopicPartition id, SkippedRecords skipped)
     {
         if (logger.IsEnabled(LogLevel.Warning))
-            LogRecordsSkipped(logger, Excerpt.Of(group), skipped.Count, id, $"--topic {id.Topic}:{id.Partition} --to {skipped.FromOffset}");
+            LogGroupSkippedRecords(
+                logger,
+                Excerpt.Of(group),
+                skipped.Count,
+                id,
+                $"--topic {id.Topic}:{id.Partition} --to {skipped.FromOffset}"
+            );
     }
 
     [LoggerMessage(
         EventId = EventIds.GroupSkippedRecords,
         Level = LogLevel.Warning,
         Message = "Group {Group} skipped up to {Count} readable records of {Partition}, because its position was deleted and its consumer "
-            + "jumped to the end. To read them, pause the group and run logctl offsets reset with {Arguments}"
+            + "jumped to the end. To read them, pause the group and run logctl offsets reset with {Operation}"
     )]
-    private static partial void LogRecordsSkipped(ILogger logger, string group, long count, TopicPartition partition, string arguments);
+    private static partial void LogGroupSkippedRecords(
+        ILogger logger,
+        string group,
+        long count,
+        TopicPartition partition,
+        string operation
+    );
 
     private static string NamesOf(IReadOnlyList<string> members) =>
         string.Join(", ", members.Take(MembersMax).Select(member => Excerpt.Of(member)))
