@@ -9,7 +9,7 @@ using LogCluster.Records;
 namespace LogCluster.LoadGenerator;
 
 /// <summary>Writes and reads one topic with a request for each batch, at less cost than a stock client has.</summary>
-/// <param name="port">That of node 1, which leads all partitions.</param>
+/// <param name="port">The port of any node. Requests for a partition go to its leader.</param>
 internal sealed class BatchLoad(int port, string topic, int partitions)
 {
     public const int RecordBytes = 1_000;
@@ -18,7 +18,7 @@ internal sealed class BatchLoad(int port, string topic, int partitions)
 
     public async Task CreateAsync(int replicas, params (string Key, string Value)[] configs)
     {
-        using var client = await ConnectAsync();
+        using var client = await ConnectAsync(port);
         var wanted = new CreateTopicsRequest.CreatableTopic
         {
             Name = topic,
@@ -37,7 +37,7 @@ internal sealed class BatchLoad(int port, string topic, int partitions)
     /// <summary>Gives each user quotas that no load reaches, so that the node has to count.</summary>
     public async Task SetQuotasAsync()
     {
-        using var client = await ConnectAsync();
+        using var client = await ConnectAsync(port);
         var entry = new AlterClientQuotasRequest.EntryData { Entity = [new() { EntityType = "user", EntityName = null }] };
         foreach (var key in (string[])["producer_byte_rate", "consumer_byte_rate", "request_percentage"])
             entry.Ops.Add(new() { Key = key, Value = 1e12 });
@@ -78,7 +78,7 @@ internal sealed class BatchLoad(int port, string topic, int partitions)
             return response.Body.Responses[0].Partitions[0].ErrorCode;
         });
 
-    /// <summary>Each connection calls one partition after the other.</summary>
+    /// <summary>The connections are spread over the leaders. Each calls its leader's partitions in turn.</summary>
     private async Task<(int, Latencies)> RepeatAsync(
         int connections,
         int inFlight,
@@ -86,24 +86,44 @@ internal sealed class BatchLoad(int port, string topic, int partitions)
         Func<BrokerClient, int, Task<ErrorCode>> call
     )
     {
+        var leaders = await FindLeadersAsync();
         var (latencies, clock) = (new Latencies(), Stopwatch.StartNew());
         await Task.WhenAll(Enumerable.Range(0, connections).Select(RunConnectionAsync));
         return ((int)latencies.Count, latencies);
 
-        async Task RunConnectionAsync(int index)
+        async Task RunConnectionAsync(int connection)
         {
-            using var client = await ConnectAsync();
+            var (leaderPort, led) = leaders[connection % leaders.Count];
+            var (next, step) = (connection / leaders.Count, Math.Max(1, connections / leaders.Count));
+            using var client = await ConnectAsync(leaderPort);
             await Task.WhenAll(Enumerable.Range(0, inFlight).Select(_ => RunCallsAsync()));
 
             async Task RunCallsAsync()
             {
                 while (clock.Elapsed < time)
-                    Check(await latencies.TimeAsync(() => call(client, Interlocked.Add(ref index, connections) % partitions)));
+                    Check(await latencies.TimeAsync(() => call(client, led[Interlocked.Add(ref next, step) % led.Length])));
             }
         }
     }
 
-    private Task<BrokerClient> ConnectAsync() =>
+    private async Task<List<(int Port, int[] Partitions)>> FindLeadersAsync()
+    {
+        using var client = await ConnectAsync(port);
+        var request = new MetadataRequest { Topics = [new() { Name = topic }], AllowAutoTopicCreation = false };
+        using var response = await client.SendAsync(request, version: 9, Timeout);
+        var described = response.Body.Topics[0];
+        Check(described.ErrorCode);
+        described.Partitions.ForEach(partition => Check(partition.ErrorCode));
+        return
+        [
+            .. from broker in response.Body.Brokers
+            join partition in described.Partitions on broker.NodeId equals partition.LeaderId into led
+            where led.Any()
+            select (broker.Port, led.Select(partition => partition.PartitionIndex).Order().ToArray()),
+        ];
+    }
+
+    private static Task<BrokerClient> ConnectAsync(int port) =>
         BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), new("127.0.0.1", port), "bench", TimeProvider.System, Timeout);
 
     private static void Check(ErrorCode error)

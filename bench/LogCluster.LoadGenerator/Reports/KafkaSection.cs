@@ -3,7 +3,7 @@ using LogCluster.LoadGenerator.Workloads;
 
 namespace LogCluster.LoadGenerator.Reports;
 
-/// <summary>Compares one node with Apache Kafka: startup, latency, large batches and small requests.</summary>
+/// <summary>Compares with Apache Kafka: startup, latency, large batches and small requests on one node, and replication on three.</summary>
 internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Kafka")
 {
     private const int Port = 20_892;
@@ -14,6 +14,15 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
     /// <summary>The records of a large-batch run for each second of its nominal duration.</summary>
     private const int BulkRecordsPerSecond = 250_000;
 
+    /// <summary>In this order, so that the JVM has compiled its code before the load with the fewest requests.</summary>
+    private static readonly RequestCostSuite.Load[] ReplicatedLoads =
+    [
+        new("48 clients, 5 in flight", Partitions: 12, Connections: 48, InFlight: 5),
+        new("600 partitions", Partitions: 600, Connections: 12, InFlight: 5),
+        new("16 KB batches", Partitions: 12, Connections: 12, InFlight: 5, Records: 16),
+        new("3 clients", Partitions: 12, Connections: 3, InFlight: 1),
+    ];
+
     private int _runs;
 
     public override string? Missing =>
@@ -22,7 +31,19 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
     public override async Task<(string PeerVersion, List<Row> Rows)> MeasureAsync()
     {
         var scripts = options.Suite.KafkaDirectory!;
-        var rows = await MeasureStartupAsync(scripts);
+        List<Row> rows =
+        [
+            .. await MeasureStartupAsync(scripts),
+            .. await MeasureNodeAsync(scripts),
+            .. await MeasureReplicationAsync(scripts),
+        ];
+        var home = (await new Tool($"{scripts}/home").OutputAsync()).Trim();
+        return (JarVersion($"{home}/libs/*", "kafka-clients") ?? "unknown", rows);
+    }
+
+    private async Task<List<Row>> MeasureNodeAsync(string scripts)
+    {
+        List<Row> rows = [];
         await using var own = new NodeCluster(options.Own.Server, Port, 1);
         await using var earlier = options.Earlier is { } build ? new NodeCluster(build.Server, EarlierPort, 1) : null;
         await using var kafka = new KafkaCluster(scripts, KafkaPort, 1, "group.initial.rebalance.delay.ms=0");
@@ -64,8 +85,34 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
             );
         }
 
-        var home = (await new Tool($"{scripts}/home").OutputAsync()).Trim();
-        return (JarVersion($"{home}/libs/*", "kafka-clients") ?? "unknown", rows);
+        return rows;
+    }
+
+    /// <summary>Produces to topics with a replica on each of three nodes. CPU time is the sum of all nodes.</summary>
+    private async Task<List<Row>> MeasureReplicationAsync(string scripts)
+    {
+        List<Row> rows = [];
+        await using var own = new NodeCluster(options.Own.Server, Port, 3);
+        await using var kafka = new KafkaCluster(scripts, KafkaPort, 3);
+        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, earlier: null, ReportOptions.JvmWarmUpRounds);
+
+        // Three JVMs compile the same code, and share the cores with the load.
+        var warmUp = new RequestCostSuite.Load("warm-up", Partitions: 12, Connections: 48, InFlight: 1);
+        await warmUp.CreateTopicAsync(kafka);
+        await warmUp.ProduceAsync(kafka, 6 * ReportOptions.JvmWarmUpRounds * options.RoundTime);
+        foreach (var load in ReplicatedLoads)
+        {
+            await Task.WhenAll(load.CreateTopicAsync(own), load.CreateTopicAsync(kafka));
+            rows.AddRange(
+                await comparison.MeasureAsync(
+                    load.MeasureCpuAsync,
+                    ($"three nodes, {load.Name}: requests/s", Target.AtLeast(2), figures => figures.RequestsPerSecond),
+                    ($"three nodes, {load.Name}: CPU µs/request", Target.AtMost(0.5), figures => figures.CpuMicroseconds)
+                )
+            );
+        }
+
+        return rows;
     }
 
     /// <summary>Each broker is measured once, because formatting and starting Kafka takes longer than most workloads.</summary>
