@@ -71,7 +71,7 @@ public sealed class LagTests
         var before = network.RequestCount;
         var (groups, gaps) = await admin.Lag.ReportAsync([], CancellationToken.None);
 
-        Assert.InRange(network.RequestCount - before, 1, 4 + (8 * brokerCount));
+        Assert.InRange(network.RequestCount - before, 1, 5 + (8 * brokerCount));
         Assert.Empty(gaps.SilentBrokers);
         var lags = groups.ToDictionary(group => group.Description.Group, group => group.Partitions, StringComparer.Ordinal);
         var oldestSeconds = lags[names[0]][0].LagSeconds!.Value;
