@@ -74,6 +74,7 @@ public sealed class AmqpNameTests
     public void An_adopted_topic_has_the_replicas_and_the_settings_of_any_queue()
     {
         using var cluster = AmqpNodes.Three(("default.replication.factor", "1"));
+        cluster.World.RunFor(TimeSpan.FromSeconds(1));
         foreach (var id in (int[])[1, 2, 3])
             cluster.Run(id, kafka => kafka.CallAsync(AskFor($"asked{id}-queue"), version: 12));
         foreach (var name in (string[])["asked1", "asked2", "asked3", "orders"])

@@ -100,7 +100,7 @@ internal static class CoordinatorEffects
         async trial => measure((await CreateInternalTopicsAsync(trial)).FindTopic(name)!);
 
     private static Probe Setting(string name, string key) =>
-        async trial => (await CreateInternalTopicsAsync(trial)).ConfigsOf(ConfigResource.Topic(name))[key];
+        async trial => (await CreateInternalTopicsAsync(trial)).ConfigsOf(ConfigResource.Topic(name)).GetValueOrDefault(key, "inherited");
 
     private static async Task<MetadataImage> CreateInternalTopicsAsync(Trial trial)
     {

@@ -191,7 +191,7 @@ public sealed class IncidentTests
         var last = 0;
         cluster.Run(async () =>
         {
-            await CreateAsync(cluster, "risky", 3, ("unclean.leader.election.enable", "true"));
+            await CreateAsync(cluster, "risky", 3, ("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1"));
             last = (await cluster.DescribeAsync(2, "risky")).LeaderId;
             await cluster.UntilInSyncAsync(last, "risky", 3);
             await ProduceAsync(cluster, last, "risky", acks: -1, "a");

@@ -247,9 +247,9 @@ public sealed class RegistryApiTests
     }
 
     [Fact]
-    public void Only_a_change_creates_the_topic_and_never_with_too_few_replicas()
+    public void Only_a_change_creates_the_topic_and_never_with_fewer_replicas_than_configured()
     {
-        using var cluster = TestCluster.Unstarted(3, On);
+        using var cluster = TestCluster.Unstarted(3, On, ("offsets.topic.replication.factor", "3"));
         cluster.Run(() => Task.WhenAll(cluster.Begin(1), cluster.Begin(2)));
         cluster.Run(1, node => node.ExpectAsync("offsets.topic.replication.factor", "POST /subjects/a/versions", Body("'int'")));
         cluster.Start(3);

@@ -19,7 +19,7 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     public TransactionFixture(TransactionSettings? settings = null)
         : base(seed: 13)
     {
-        _settings = settings ?? new TransactionSettings();
+        _settings = (settings ?? new TransactionSettings()) with { Rules = new RespondsAtOnce() };
         Begin();
     }
 
@@ -144,4 +144,10 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     /// <summary>The state and the epoch of a transactional id.</summary>
     public string State(string id = Id) =>
         Describe(id) is { ErrorCode: ErrorCode.None } described ? $"{described.TransactionState} {described.ProducerEpoch}" : "none";
+
+    /// <summary>These tests withhold markers to reach each state, so EndTxn must not wait for them.</summary>
+    private sealed class RespondsAtOnce : TransactionRules
+    {
+        public override bool WaitsForMarkers() => false;
+    }
 }

@@ -92,6 +92,12 @@ internal sealed class FrameSender(IByteTransport transport)
                     position += Count(await files.SendAsync(file, position, (int)Math.Min(end - position, TurnBytesLeft)));
                 }
             }
+            catch (EndOfStreamException)
+            {
+                // A failed read tells the region's owner that its file is too short.
+                region.CopyTo(region.Length - 1, new byte[1]);
+                throw;
+            }
             finally
             {
                 region.ReturnFile();

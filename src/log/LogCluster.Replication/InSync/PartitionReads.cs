@@ -176,6 +176,9 @@ public sealed class PartitionReads
     {
         if (LostContent.Is(fault))
             _partition.Faults.ReportDamage(offset);
+        // The file cannot be opened here, but another replica can serve its records.
+        else if (_partition.LeadsOthers && _partition.HasOtherInSync)
+            _partition.Faults.ReportFailure(fault);
         return PartitionRead.Failed(ErrorCode.KafkaStorageError);
     }
 

@@ -47,7 +47,11 @@ public sealed class LogSlice : IByteRegion
         if (_file is null)
             _memory.Span.Slice(offset, destination.Length).CopyTo(destination);
         else if (_file.Read(_position + offset, destination) < destination.Length)
+        {
+            // The response fails, but the retry then finds and reports the damage.
+            _leased?.OnDamaged();
             throw new EndOfStreamException("a log segment is shorter than the data written to it");
+        }
     }
 
     public SafeFileHandle? LendFile(out long position)
