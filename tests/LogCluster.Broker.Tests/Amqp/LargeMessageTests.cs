@@ -137,6 +137,8 @@ public sealed class LargeMessageTests
         });
         foreach (var id in others)
         {
+            // The frontend's replica must not catch up and take over during the stops.
+            links.Block($"node{id}", $"node{frontend}");
             var replica = cluster.Node(id).Replicas!.Partitions.Find(topic.Id, 0)!;
             var wallClockMs = cluster.ClientTime.GetUtcNow().ToUnixTimeMilliseconds();
             replica.Log.Roll(wallClockMs);

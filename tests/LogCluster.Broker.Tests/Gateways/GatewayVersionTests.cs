@@ -4,6 +4,7 @@ using LogCluster.Comparison.Responses;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Golden.Messages;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
@@ -51,6 +52,9 @@ public sealed class GatewayVersionTests
         Run(
             async (cluster, client) =>
             {
+                var shareState = Requests.CreateTopic(SystemTopic.ShareState.Name, partitions: -1);
+                (shareState.Topics[0].ReplicationFactor, shareState.Topics[0].Assignments) = (-1, [new() { BrokerIds = [Owner, 1, 3] }]);
+                await client.CallAsync(shareState, Requests.CreateTopicsVersion);
                 await client.FindCoordinatorAsync("a");
                 await client.FindTransactionsAsync("a");
                 await cluster.PassAsync(2);

@@ -87,7 +87,7 @@ public sealed class ChecklistTests
         await logctl.LinesAsync("config alter broker --set min.insync.replicas=1");
         await Wait.ForAsync(
             () => logctl.RunAsync(Check),
-            result => result.Output.Contains("replication factor is too low", StringComparison.Ordinal)
+            result => result.Output.Contains("replication defaults are too low", StringComparison.Ordinal)
         );
         await logctl.LinesAsync(ChecklistText.Of(ChecklistItem.Defaults, ["any"]).Remedy!.Split("logctl ")[1]);
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);

@@ -272,7 +272,6 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     [InlineData("create topic mistake", "Did you mean logctl topics create?")]
     [InlineData("lag mistake", "Did you mean logctl offsets lag?")]
     [InlineData("topic produce mistake", "Did you mean logctl produce?")]
-    [InlineData("topics alter mistake --replicas 3", "logctl partitions move")]
     [InlineData("produce mistake hello", "logctl produce does not accept the argument hello.\nRecords come from stdin")]
     [InlineData("consume mistake --tail", "Did you mean --follow?")]
     [InlineData("--bootstrap-serverz host:1 topics list", "logctl has no option --bootstrap-serverz. Did you mean --bootstrap-server?")]

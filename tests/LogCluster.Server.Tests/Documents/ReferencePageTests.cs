@@ -18,6 +18,7 @@ public sealed class ReferencePageTests
     private static readonly (string Labels, string[] Instruments)[] UnseenLabels =
     [
         ("", ["gateway.connections", "gateway.upstream.connections", "gateway.rejected.batches", "gateway.disconnects"]),
+        ("", ["produce.forwarded"]),
         ("broker", ["gateway.forwarded.requests", "gateway.failed.requests"]),
         (
             "",

@@ -13,6 +13,8 @@ public sealed class LeaderAppends
     /// <summary>The time within which all in-flight batches of a producer are expected to arrive.</summary>
     private static readonly TimeSpan InFlightTimeMax = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan LocalFlushWaitMin = TimeSpan.FromSeconds(3);
+
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
 
@@ -292,8 +294,13 @@ public sealed class LeaderAppends
     /// Waits until the append satisfies <c>acks</c>. With acks=1, it waits only under <c>flush.policy=group</c>, for the local flush.
     /// Returns the errors of <see cref="WaitForReplicasAsync"/>.
     /// </summary>
-    public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout) =>
-        acks == -1 ? WaitForReplicasAsync(appended, timeout) : WaitForDiskAsync(appended, timeout);
+    public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout)
+    {
+        // In Kafka, the timeout limits only the wait for followers, so clients may send 0 when they expect none.
+        if ((acks != -1 || !_partition.LeadsOthers) && timeout < LocalFlushWaitMin)
+            timeout = LocalFlushWaitMin;
+        return acks == -1 ? WaitForReplicasAsync(appended, timeout) : WaitForDiskAsync(appended, timeout);
+    }
 
     private async ValueTask<ErrorCode> WaitForDiskAsync(ProduceResult appended, TimeSpan timeout)
     {

@@ -51,11 +51,24 @@ public sealed class ConfigClient(Cluster cluster)
     }
 
     /// <summary>Reads the given settings of many topics in batched requests. Omits topics that do not exist.</summary>
-    public async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
+    public Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
         IEnumerable<string> topics,
         params string[] keys
+    ) => ReadTopicsAsync(topics, keys, withInherited: true);
+
+    /// <summary>Reads those of the given settings that are set on the topics themselves.</summary>
+    public Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicOverridesAsync(
+        IEnumerable<string> topics,
+        params string[] keys
+    ) => ReadTopicsAsync(topics, keys, withInherited: false);
+
+    private async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
+        IEnumerable<string> topics,
+        string[] keys,
+        bool withInherited
     )
     {
+        const sbyte TopicSource = 1;
         var values = new List<(string Topic, string Key, string Value)>();
         foreach (var some in topics.Chunk(TopicsPerRequest))
         {
@@ -64,7 +77,7 @@ public sealed class ConfigClient(Cluster cluster)
             foreach (var result in response.Body.Results)
                 values.AddRange(
                     result
-                        .Configs.Where(config => config.Value is not null)
+                        .Configs.Where(config => config.Value is not null && (withInherited || config.ConfigSource == TopicSource))
                         .Select(config => (result.ResourceName, config.Name, config.Value!))
                 );
         }

@@ -172,7 +172,7 @@ public static class MigrationCheck
 
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
     {
-        var settings = await admin.Configs.ReadTopicsAsync(
+        var settings = await admin.Configs.ReadTopicOverridesAsync(
             metadata.Topics.Keys,
             "flush.policy",
             AmqpQueueKey,
@@ -183,7 +183,9 @@ public static class MigrationCheck
         var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).ToList();
         if (metadata.Topics.ContainsKey(AmqpTopology))
             ofAmqp.AddRange([AmqpTopology, ShareStates]);
-        var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
+        var journaled = settings
+            .Where(config => config.Key == "flush.policy")
+            .ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
         var demands = settings.Where(config => config.Value is "id" or "full");
         List<Finding> found =
         [

@@ -225,10 +225,13 @@ internal sealed class LogctlCommand(string name, string description, params stri
             var exitCode = await action(context);
             context.NoteGaps();
             if (context.IsDryRun && execute is null)
-                CommandContext.Errors.WriteLine("Nothing was changed. Omit --dry-run to make the change.");
+                NoteDryRun();
             return exitCode;
         });
     }
+
+    /// <summary>Prints the last line of a dry run whose change requires no <c>--execute</c>.</summary>
+    public static void NoteDryRun() => CommandContext.Errors.WriteLine("Nothing was changed. Omit --dry-run to make the change.");
 
     /// <summary>Sets a handler, <paramref name="action"/>, that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));

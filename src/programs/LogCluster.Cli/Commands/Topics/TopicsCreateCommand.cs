@@ -131,6 +131,8 @@ internal static class TopicsAlterCommand
 
             if (context.Get(replicas) is { } factor)
                 await ReplicationFactorChange.RunAsync(context, moves, found, factor);
+            else if (context.IsDryRun)
+                LogctlCommand.NoteDryRun();
         });
     }
 }
