@@ -122,6 +122,11 @@ int syncfs(int fd) {
   return result;
 }
 
+/* The journal's direct writes are durable when they complete, so they only stall or fail. */
+static long raw_call(long number, long first, long second, long third, long fourth, long fifth) {
+  return number == SYS_io_submit && disk_fault() ? -1 : syscall(number, first, second, third, fourth, fifth);
+}
+
 /* Managed code looks these up in libc itself. */
 void *dlsym(void *library, const char *name) {
   static void *(*real)(void *, const char *);
@@ -130,6 +135,7 @@ void *dlsym(void *library, const char *name) {
   if (!strcmp(name, "fdatasync")) return fdatasync;
   if (!strcmp(name, "fsync")) return fsync;
   if (!strcmp(name, "syncfs")) return syncfs;
+  if (!strcmp(name, "syscall")) return raw_call;
   return real(library, name);
 }
 

@@ -4,7 +4,7 @@ using LogCluster.Chaos.Nodes;
 namespace LogCluster.Chaos.Scenarios;
 
 /// <summary>Cluster-wide power failures on real file systems.</summary>
-internal sealed class LoopDevices : Scenario
+internal class LoopDevices : Scenario
 {
     public override string Summary => "All nodes lose power on ext4 and XFS.";
 
@@ -15,4 +15,12 @@ internal sealed class LoopDevices : Scenario
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random) =>
         Enumerable.Range(0, 4).Select(_ => ProcessFaults.PowerLossOfLoopDisks(cluster, random));
+}
+
+/// <summary>The same power failures, while a thread writes the journal.</summary>
+internal sealed class BufferedLoopDevices : LoopDevices
+{
+    public override string Summary => "All nodes lose power on ext4 and XFS, without direct I/O.";
+
+    public override string[] Settings => ["logcluster.journal.direct.io.enable=false"];
 }

@@ -16,6 +16,7 @@ internal abstract class Scenario
         new PowerLosses(),
         new UnjournaledPowerLosses(),
         new LoopDevices(),
+        new BufferedLoopDevices(),
         new DamagedFiles(),
         new Clocks(),
         new Changes(),

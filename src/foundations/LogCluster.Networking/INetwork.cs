@@ -28,6 +28,15 @@ public interface INetwork : IDialer
         return step();
     }
 
+    /// <summary>Whether this network has an event loop that supports <see cref="Watch"/>.</summary>
+    bool CanWatch => false;
+
+    /// <summary>
+    /// Calls <paramref name="signalled"/> on the event loop after each signal of an eventfd, until the result is disposed. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    IDisposable Watch(int descriptor, Action signalled) => throw new NotSupportedException("This network has no event loop.");
+
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 

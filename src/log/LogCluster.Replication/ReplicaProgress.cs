@@ -14,7 +14,7 @@ internal class ReplicaProgress
     private long _previousFetchMs = Never;
     private long _leaderEndAtPreviousFetch = Unknown;
 
-    /// <summary>The end of the replica's log; <see cref="Unknown"/> before its first fetch.</summary>
+    /// <summary>The end of the replica's acknowledged records; <see cref="Unknown"/> before its first fetch.</summary>
     public long EndOffset { get; private set; } = Unknown;
 
     public long LastFetchMs { get; private set; } = Never;
@@ -33,13 +33,14 @@ internal class ReplicaProgress
     /// Records a fetch. The replica is caught up now if it fetches at the leader's log end offset. It was caught up at its previous fetch
     /// if it has reached the log end offset of that time. As in Kafka, this keeps a replica in sync under continuous load.
     /// </summary>
-    public void OnFetch(long offset, long leaderEndOffset, long monotonicMs)
+    /// <param name="acknowledgedOffset">A lower offset to acknowledge, if the replica has not flushed all its records yet.</param>
+    public void OnFetch(long offset, long leaderEndOffset, long monotonicMs, long? acknowledgedOffset = null)
     {
         if (offset >= leaderEndOffset)
             LastCaughtUpMs = Math.Max(LastCaughtUpMs, monotonicMs);
         else if (_leaderEndAtPreviousFetch != Unknown && offset >= _leaderEndAtPreviousFetch)
             LastCaughtUpMs = Math.Max(LastCaughtUpMs, _previousFetchMs);
-        (EndOffset, LastFetchMs) = (offset, monotonicMs);
+        (EndOffset, LastFetchMs) = (acknowledgedOffset ?? offset, monotonicMs);
         (_previousFetchMs, _leaderEndAtPreviousFetch) = (monotonicMs, Math.Max(leaderEndOffset, _leaderEndAtPreviousFetch));
     }
 }

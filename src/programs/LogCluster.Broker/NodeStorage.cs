@@ -43,6 +43,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
             new LogDirectoryOptions
             {
                 WallClockMs = runtime.WallClockMs,
+                Time = runtime.Time,
                 Random = runtime.OwnRandom(),
                 JournalBytesMax = settings.JournalBytesMax,
                 RecoveryThreads = settings.RecoveryThreads,
@@ -54,7 +55,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         ReportRecovery(runtime.Time.GetElapsedTime(startedAt));
         _ = runtime.Loops.RunAsync("disk space", _space.RunAsync);
         _journals = [.. Directories.All.Select(directory => new JournalLoops(directory, runtime))];
-        _journals.ForEach(journal => journal.Start());
+        _journals.ForEach(journal => journal.Start(settings.UsesDirectIo));
     }
 
     public LogDirectorySet Directories { get; }

@@ -52,30 +52,6 @@ public sealed class TransactionTests
             }
         );
 
-    [Fact]
-    public void A_commit_on_one_node_flushes_once_per_step() =>
-        Amqp10Nodes.Run(
-            async (broker, client, channel) =>
-            {
-                const int CommitCount = 20;
-                var (source, target) = (await client.ReceiverAsync("in"), await client.SenderAsync("out"));
-                await channel.FillAsync("in", [.. Enumerable.Repeat("order", CommitCount)]);
-                var flushCounts = new List<int>();
-                for (var i = 0; i < CommitCount; i++)
-                {
-                    var (transaction, delivery) = (await DeclareAsync(client), await source.NextAsync());
-                    transaction.Settle(source, delivery);
-                    await transaction.SendAsync(target, delivery.Body);
-                    var before = broker.Machine.Disk.FlushCount;
-                    Assert.Null(await transaction.DischargeAsync());
-                    flushCounts.Add(broker.Machine.Disk.FlushCount - before);
-                }
-
-                // The first commits also create the transaction topic and a producer id.
-                Assert.Equal(Enumerable.Repeat(5, CommitCount / 2), flushCounts.TakeLast(CommitCount / 2));
-            }
-        );
-
     [Theory]
     [InlineData("amqp.transaction.bytes.max")]
     [InlineData("user_id")]

@@ -135,6 +135,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp10/TransactionTests.cs", ["amqp.transaction.bytes.max"]),
         ("LogCluster.Broker.Tests/Amqp/RabbitAdministrationTests.cs", ["amqp.administrator.manages.cluster", "amqp.consumer.timeout.ms"]),
+        ("LogCluster.Interop.Tests/Nodes/JournalTests.cs", ["logcluster.journal.direct.io.enable"]),
         ("LogCluster.Server.Tests/RabbitImageTests.cs", ["logcluster.ssl.key.location"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
         ("LogCluster.Broker.Tests/Amqp/PermissionTests.cs", ["amqp.virtual.host.notes"]),

@@ -35,6 +35,7 @@ __attribute__((constructor)) static void enter_sandbox(void) {
       REFUSE(sync_file_range, ENOSYS),
       REFUSE(fadvise64, EPERM),
       REFUSE(flock, ENOSYS),
+      REFUSE(io_submit, EPERM),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
   };
   struct sock_fprog filter = {sizeof rules / sizeof *rules, rules};

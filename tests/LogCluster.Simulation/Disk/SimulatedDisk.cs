@@ -99,6 +99,9 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
             FindFile(path).Corrupt(offset, mask);
     }
 
+    /// <summary>A small block, so that journal frames are padded without filling small disks.</summary>
+    public int BlockBytes => 64;
+
     public bool DirectoryExists(string path)
     {
         lock (Sync)

@@ -5,6 +5,8 @@ namespace LogCluster.Simulation.InjectedBugs;
 /// <summary>Forwards everything to a disk. A bug overrides what it gets wrong.</summary>
 internal class DiskDecorator(IDisk disk) : IDisk
 {
+    public int BlockBytes => Inner.BlockBytes;
+
     protected IDisk Inner { get; } = disk;
 
     public bool DirectoryExists(string path) => Inner.DirectoryExists(path);

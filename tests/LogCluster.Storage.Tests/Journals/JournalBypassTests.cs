@@ -91,9 +91,8 @@ public sealed class JournalBypassTests
 
     [Theory]
     [InlineData(0, 20)]
-    [InlineData(6, 3)]
-    [InlineData(100, 1)]
-    public void The_longer_a_flush_takes_the_fewer_logs_bypass_the_journal(int flushMs, int expectedCount)
+    [InlineData(6, 0)]
+    public void Logs_return_to_the_journal_if_flushes_are_slow(int flushMs, int expectedCount)
     {
         var logs = Enumerable.Range(2, 20).Select(length => _test.Log(new string('t', length))).ToList();
         logs.ForEach(log => log.Config = _log.Config);
@@ -106,6 +105,43 @@ public sealed class JournalBypassTests
         }
 
         Assert.Equal(expectedCount, logs.Count(log => log.Journal.AcknowledgeableOffset < log.LogEndOffset));
+    }
+
+    /// <summary>Twelve logs each get five batches of 16 KB per round. A flush takes 1 ms, plus the time for its new bytes.</summary>
+    [Theory]
+    [InlineData(20, 1.0, 1.3)]
+    [InlineData(4_000, 1.8, 2.1)]
+    public void Medium_batches_are_written_once_if_the_disk_is_the_bottleneck(int megabytesPerSecond, double ratioMin, double ratioMax)
+    {
+        var test = new JournaledDirectory(journalBytesMax: 1 << 30);
+        var logs = Enumerable.Range(2, 12).Select(length => test.Log(new string('t', length))).ToList();
+        logs.ForEach(log => log.Config = log.Config with { SegmentBytes = 1 << 30 });
+        var lengths = new Dictionary<string, long>(StringComparer.Ordinal);
+        test.Disk.Faults.Flushing = path =>
+        {
+            var length = test.Disk.Stat(path).LengthBytes;
+            test.Clock.NowMs += 1 + ((length - lengths.GetValueOrDefault(path)) / 1_000 / megabytesPerSecond);
+            lengths[path] = length;
+        };
+
+        Run(rounds: 40);
+        var (journaled, stored) = (Journaled(), logs.Sum(log => log.SizeBytes));
+        Run(rounds: 20);
+
+        Assert.InRange(1 + ((double)(Journaled() - journaled) / (logs.Sum(log => log.SizeBytes) - stored)), ratioMin, ratioMax);
+
+        long Journaled() => test.JournalFiles.Sum(name => test.Disk.Stat($"{JournaledDirectory.Root}/{name}").LengthBytes);
+
+        void Run(int rounds)
+        {
+            for (var round = 0; round < rounds; round++)
+            {
+                for (var batch = 0; batch < 5; batch++)
+                    logs.ForEach(log => test.Append(log, value: Large[..16_000]));
+                test.Sync();
+                test.Directory.Journal.Bypass.TryFlush(test.Clock);
+            }
+        }
     }
 
     [Fact]

@@ -48,6 +48,7 @@ public sealed class JournalTests
         {
             test.Append(log, value: new string('x', 10_000));
             test.Sync();
+            test.Directory.MaintainJournal();
         }
 
         Assert.Equal([(DiskAdvice.WriteBack, 0, Piece), (DiskAdvice.WriteBack, Piece, Piece)], hints);
@@ -66,48 +67,6 @@ public sealed class JournalTests
         test.Sync();
         Assert.Equal(before + 1, test.Disk.FlushCount);
         Assert.All(logs, log => Assert.Equal(2, log.Journal.AcknowledgeableOffset));
-    }
-
-    /// <param name="appends">The topics that get an append, in order. Topics a and bb are announced. A plus marks a large append.</param>
-    [Theory]
-    [InlineData("a", true)]
-    [InlineData("a bb", false)]
-    [InlineData("a +bb", false)]
-    [InlineData("+a bb", false)]
-    [InlineData("ccc", false)]
-    [InlineData("a ccc", false)]
-    [InlineData("a a", false)]
-    public void A_flush_waits_only_for_announced_appends_and_only_once(string appends, bool waits)
-    {
-        var test = new JournaledDirectory();
-        PartitionLog[] logs = [test.Log("a"), test.Log("bb"), test.Log("ccc")];
-        Array.ForEach(logs, log => log.Config = log.Config with { SegmentBytes = 1 << 20 });
-
-        JournalLink.AnnounceAppends(logs[..2]);
-        Assert.False(test.Directory.Journal.TryDeferSync());
-        foreach (var append in appends.Split(' '))
-            test.Append(test.Log(append.TrimStart('+')), value: new string('x', append[0] == '+' ? 100_000 : 10));
-
-        Assert.Equal(waits, test.Directory.Journal.TryDeferSync());
-        Assert.False(test.Directory.Journal.TryDeferSync());
-    }
-
-    [Theory]
-    [InlineData(10)]
-    [InlineData(100_000)]
-    public void The_last_announced_append_wakes_a_deferred_flush(int valueBytes)
-    {
-        var test = new JournaledDirectory();
-        PartitionLog[] logs = [test.Log("a"), test.Log("bb")];
-        logs[1].Config = logs[1].Config with { SegmentBytes = 1 << 20 };
-        JournalLink.AnnounceAppends(logs);
-        test.Append(logs[0]);
-        var wakeCount = 0;
-        test.Directory.Journal.EntryAdded = () => wakeCount++;
-
-        test.Append(logs[1], value: new string('x', valueBytes));
-
-        Assert.Equal(1, wakeCount);
     }
 
     [Fact]

@@ -32,6 +32,8 @@ internal sealed class JournaledDirectory
 
     public SimulatedDisk Disk { get; }
 
+    public HandClock Clock { get; } = new();
+
     public LogDirectory Directory { get; private set; }
 
     public IReadOnlyList<string> JournalFiles =>
@@ -47,6 +49,7 @@ internal sealed class JournaledDirectory
                 JournalBytesMax = _journalBytesMax,
                 WallClockMs = TestBatch.StartMs,
                 Random = _marks,
+                Time = Clock,
             }
         );
 

@@ -125,7 +125,9 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
                 response.Responses.Add(topic);
             }
 
-            topic.Partitions.Add(Describe(target, isHere, read, wantsMarks));
+            var data = Describe(target, isHere, read, wantsMarks);
+            data.MayFetchAhead = round.AllowsFetchAhead && read.MayFetchAhead;
+            topic.Partitions.Add(data);
             if (read.LengthBytes > 0)
                 session?.Targets.MoveToEnd(target);
         }

@@ -51,7 +51,10 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
             new(wanted.CurrentLeaderEpoch),
             new(wanted.LastFetchedEpoch),
             wanted.LogStartOffset
-        );
+        )
+        {
+            DurableOffset = wanted.DurableOffset >= 0 ? wanted.DurableOffset : null,
+        };
 
     /// <summary>
     /// Starts a fetch, and applies the request's partition changes to the session. Unless this returns an error, the caller must call

@@ -168,7 +168,6 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     {
         var byFailure = plan.Participants.Keys.Concat(plan.Writes.Keys).ToLookup(_failed.ContainsKey);
         await byFailure[true].ForEachAsync(ConcurrentPartitionsMax, PrepareOneAsync);
-        CommitFlushes.Announce(byFailure[false], topology, node);
         await byFailure[false].ForEachAsync(ConcurrentPartitionsMax, PrepareOneAsync);
 
         async Task PrepareOneAsync(TopicPartition name)

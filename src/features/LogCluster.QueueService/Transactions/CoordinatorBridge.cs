@@ -44,8 +44,6 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
         IMessage call = outcome.IsCommit
             ? new CommitPrepared(queueId, partition, producer)
             : new AbortPrepared(queueId, partition, producer);
-        // The coordinator writes the markers as soon as it has called all participants.
-        CommitFlushes.Announce(outcome.Partitions, topology, node);
         return await links.CallAsync<TransactionResponse>(queue.LeaderOf(partition, node), call) is not null;
     }
 

@@ -22,6 +22,10 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
 
     public Task<T> OffloadAsync<T>(Func<T> step) => EventLoop.Bulk.Value.OffloadAsync(step);
 
+    public bool CanWatch => true;
+
+    public IDisposable Watch(int descriptor, Action signalled) => new EventWatch(Loop.Value, descriptor, signalled);
+
     public override IFrameListener Listen(PeerAddress address)
     {
         // Starts the loop while there are still free file descriptors.

@@ -302,9 +302,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     {
         if (BrokerEpoch is { } known && known > fetch.BrokerEpoch && fetch.BrokerEpoch != InSyncMember.UnknownEpoch)
             return false;
-        if (fetch.Offset != EndOffset || fetch.Offset >= leaderEndOffset)
+        if (fetch.AcknowledgedOffset != EndOffset || fetch.Offset >= leaderEndOffset)
             _lastProgressMs = monotonicMs;
-        OnFetch(fetch.Offset, leaderEndOffset, monotonicMs);
+        OnFetch(fetch.Offset, leaderEndOffset, monotonicMs, fetch.AcknowledgedOffset);
         (LogStartOffset, BrokerEpoch, LacksSpace) = (fetch.LogStartOffset, fetch.BrokerEpoch, fetch.LacksSpace);
         return true;
     }

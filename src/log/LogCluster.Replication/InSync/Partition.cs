@@ -291,7 +291,7 @@ public sealed class Partition
 
     /// <summary>
     /// Whether all appended batches satisfy the flush policy; false while <c>flush.policy=group</c> has batches left to flush. A follower
-    /// must not fetch meanwhile, because a fetch acknowledges all records below its offset.
+    /// that fetches meanwhile must send its <see cref="ReplicaFetch.DurableOffset"/>.
     /// </summary>
     public bool IsSynced => Log.Journal.AcknowledgeableOffset >= Log.LogEndOffset;
 

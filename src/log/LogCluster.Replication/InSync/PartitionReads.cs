@@ -77,7 +77,7 @@ public sealed class PartitionReads
 
     /// <summary>
     /// Reads for a follower, up to the log end offset, or returns the diverging epoch (KIP-595). With <paramref name="noteProgress"/>, the
-    /// fetch acknowledges all records below its offset. Besides the consumer errors, returns UNKNOWN_LEADER_EPOCH if the local metadata
+    /// fetch acknowledges the replica's flushed records. Besides the consumer errors, returns UNKNOWN_LEADER_EPOCH if the local metadata
     /// lacks the replica, NOT_LEADER_OR_FOLLOWER for a stale broker epoch, OFFSET_OUT_OF_RANGE for an unknown last fetched epoch, and
     /// OFFSET_MOVED_TO_TIERED_STORAGE below the local start offset.
     /// </summary>
@@ -119,6 +119,8 @@ public sealed class PartitionReads
                 {
                     Slice = read.Slice,
                     HasMore = read.NextOffset < endOffset,
+                    MayFetchAhead =
+                        read.Slice is not null && (read.NextOffset < endOffset || leader.InSync.Members.Contains(fetch.Replica)),
                     Mark = _context.Rules.ReportedMark(MarkOf(read)),
                 };
             read.Slice?.Dispose();
@@ -324,6 +326,12 @@ public readonly record struct PartitionRead(
 
     /// <summary>True if more records are readable, because the slice stopped at the byte limit or the end of its segment.</summary>
     public bool HasMore { get; init; }
+
+    /// <summary>
+    /// Whether the follower may send its next fetch while it flushes these records. A follower that is about to join the ISR must not,
+    /// because it joins only by acknowledging all records.
+    /// </summary>
+    public bool MayFetchAhead { get; init; }
 
     /// <inheritdoc cref="ReadResult.IsRemote"/>
     public bool IsRemote { get; init; }

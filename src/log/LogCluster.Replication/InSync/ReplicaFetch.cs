@@ -23,7 +23,14 @@ public readonly record struct ReplicaFetch(
     long LogStartOffset,
     bool LacksSpace = false,
     long? SentAfterMs = null
-);
+)
+{
+    /// <summary>The end of the replica's flushed records, if it fetches during a flush; otherwise null.</summary>
+    public long? DurableOffset { get; init; }
+
+    /// <summary>The offset below which this fetch acknowledges all records.</summary>
+    public long AcknowledgedOffset => Math.Min(Offset, DurableOffset ?? Offset);
+}
 
 /// <summary>Where a follower's next fetch begins, and from which leader it fetches.</summary>
 /// <param name="Offset">The end of the follower's log.</param>

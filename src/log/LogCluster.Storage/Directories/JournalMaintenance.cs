@@ -2,13 +2,14 @@ using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage.Directories;
 
-/// <summary>Flushes logs at the journal's request, and deletes obsolete journal files.</summary>
+/// <summary>Flushes logs at the journal's request, and removes obsolete journal files.</summary>
 internal static class JournalMaintenance
 {
     /// <summary>The maximum number of logs to flush individually. For more logs, flushing the whole file system is faster.</summary>
     private static int FlushedSinglyMax => Knob.Of(8);
 
-    public static void Run(LogJournal journal, WatchedDisk disk, string directory)
+    /// <inheritdoc cref="LogDirectory.MaintainJournal"/>
+    public static TimeSpan Run(LogJournal journal, WatchedDisk disk, string directory, bool recycles)
     {
         List<PartitionLog> logs = [.. journal.TakeUnflushed().Cast<JournalLink>().Select(link => link.Owner).Where(log => log.IsUsable)];
         if (logs.Count > 0)
@@ -23,7 +24,9 @@ internal static class JournalMaintenance
             }
         }
 
-        journal.Trim();
+        journal.Trim(recycles);
+        journal.StartWriteBack();
+        return journal.Spares.Expire(atOnce: !recycles);
     }
 
     /// <summary>Flushes the logs. Returns the exception if a flush failed for lack of file descriptors; otherwise null.</summary>

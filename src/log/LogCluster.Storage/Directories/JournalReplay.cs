@@ -31,6 +31,7 @@ internal sealed class JournalReplay(
 
     public JournalReport Run(LogJournal journal)
     {
+        journal.Spares.DeleteAll();
         var found = JournalFile.FindAll(disk, directory);
         if (found.Count == 0)
             return JournalReport.Empty;

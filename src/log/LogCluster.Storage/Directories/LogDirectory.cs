@@ -40,8 +40,7 @@ public sealed class LogDirectory : IDisposable
         _shutdown = new CleanShutdown(disk, path, options.RecoveryThreads);
         _disk = new WatchedDisk(disk, _ => observer?.OnFailed(this), () => observer?.OnFull(this), _shutdown.BeforeChange);
         _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer) { HasBucket = options.HasBucket };
-        var journalBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(path) / 8);
-        Journal = new LogJournal(_disk, path, journalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
+        Journal = new LogJournal(_disk, path, options, _disk.Fail);
         Futures = new FutureLogs(_logs, Journal);
         Replacements = new ReplacementLogs(_logs, Futures);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);
@@ -350,9 +349,10 @@ public sealed class LogDirectory : IDisposable
         _logs.Checkpoints.WriteHighWatermarks(highWatermarks);
 
     /// <summary>
-    /// Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.MaintenanceDue"/> asks for it.
+    /// Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.MaintenanceDue"/> asks for it. Returns
+    /// the time after which it is due again without that.
     /// </summary>
-    public void MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path);
+    public TimeSpan MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path, recycles: !LacksHeadroom());
 
     /// <summary>
     /// Flushes and closes all logs, writes the checkpoints, and finally writes the clean shutdown marker. The marker is omitted if any log

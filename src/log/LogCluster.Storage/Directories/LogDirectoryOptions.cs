@@ -15,7 +15,10 @@ public sealed record LogDirectoryOptions
     /// <summary>The current wall clock time, in milliseconds since 1970.</summary>
     public long WallClockMs { get; init; }
 
-    /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the sync marker of the journal.</summary>
+    /// <summary>The monotonic clock by which the journal adapts to the load and the disk. By default, it stands still.</summary>
+    public TimeProvider Time { get; init; } = new StoppedClock();
+
+    /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the journal's sync markers.</summary>
     public Random Random { get; init; } = new(0);
 
     /// <summary>The journal size at which logs are flushed, so that old journal files can be deleted.</summary>
@@ -25,4 +28,9 @@ public sealed record LogDirectoryOptions
     /// How many logs are opened in parallel (<c>num.recovery.threads.per.data.dir</c>). The observer runs on those threads.
     /// </summary>
     public int RecoveryThreads { get; init; } = 1;
+
+    private sealed class StoppedClock : TimeProvider
+    {
+        public override long GetTimestamp() => 0;
+    }
 }

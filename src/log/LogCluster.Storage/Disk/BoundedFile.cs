@@ -72,6 +72,36 @@ internal sealed class BoundedFile : IDiskFile
         lease.File.WriteVectored(offset, parts);
     }
 
+    /// <summary>Starts a write, and keeps the handle open until it is finished. Never waits for a file descriptor.</summary>
+    public bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks)
+    {
+        IDiskFile file;
+        lock (_sync)
+        {
+            if (_file is null)
+                return false;
+            (file, _usedRecently) = (_file, true);
+            _uses++;
+        }
+
+        var hasStarted = file.TryStartWrite(writer, offset, blocks);
+        if (!hasStarted)
+            Release();
+        return hasStarted;
+    }
+
+    public void FinishWrite(DirectWriter writer)
+    {
+        try
+        {
+            _file!.FinishWrite(writer);
+        }
+        finally
+        {
+            Release();
+        }
+    }
+
     public void SetLength(long length)
     {
         using var lease = new Lease(this);

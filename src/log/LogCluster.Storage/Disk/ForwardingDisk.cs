@@ -7,6 +7,8 @@ public abstract class ForwardingDisk(IDisk inner) : IDisk
 {
     protected IDisk Inner => inner;
 
+    public int BlockBytes => inner.BlockBytes;
+
     public bool DirectoryExists(string path) => inner.DirectoryExists(path);
 
     public virtual void CreateDirectory(string path) => inner.CreateDirectory(path);
@@ -33,6 +35,8 @@ public abstract class ForwardingDisk(IDisk inner) : IDisk
 
     public virtual bool TryFlushAll(string directory) => inner.TryFlushAll(directory);
 
+    public DirectWriter? TryCreateDirectWriter(string directory) => inner.TryCreateDirectWriter(directory);
+
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => inner.RunInParallel(jobs, threadsMax);
 
     public void WaitForHandles(TimeSpan pause) => inner.WaitForHandles(pause);
@@ -56,6 +60,11 @@ public abstract class ForwardingFile(IDiskFile inner) : IDiskFile
     public virtual void Write(long offset, ReadOnlySpan<byte> source) => inner.Write(offset, source);
 
     public virtual void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts) => inner.WriteVectored(offset, parts);
+
+    public virtual bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks) =>
+        inner.TryStartWrite(writer, offset, blocks);
+
+    public virtual void FinishWrite(DirectWriter writer) => inner.FinishWrite(writer);
 
     public virtual void SetLength(long length) => inner.SetLength(length);
 

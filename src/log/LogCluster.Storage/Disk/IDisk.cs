@@ -11,6 +11,9 @@ namespace LogCluster.Storage.Disk;
 /// </summary>
 public interface IDisk
 {
+    /// <summary>The unit in which the disk writes. A write that begins inside a block also rewrites the block's earlier bytes.</summary>
+    int BlockBytes => 1;
+
     bool DirectoryExists(string path);
 
     /// <summary>Creates the directory and its parents; no error when it exists.</summary>
@@ -58,6 +61,9 @@ public interface IDisk
     /// the system cannot do that.
     /// </summary>
     bool TryFlushAll(string directory);
+
+    /// <summary>Creates a writer for <see cref="IDiskFile.TryStartWrite"/>; null if the directory does not support direct I/O.</summary>
+    DirectWriter? TryCreateDirectWriter(string directory) => null;
 
     /// <summary>
     /// Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all
@@ -116,6 +122,15 @@ public interface IDiskFile : IDisposable
             joined.Add(part.Span);
         Write(offset, joined.Written);
     }
+
+    /// <summary>
+    /// Starts overwriting whole blocks that were written and flushed before, and does not wait for the disk. Returns false if the caller
+    /// must use <see cref="Write"/> instead. Otherwise the next call on this file must be <see cref="FinishWrite"/>.
+    /// </summary>
+    bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks) => false;
+
+    /// <summary>Waits until the started write is durable. After an exception, any part of it may have been written.</summary>
+    void FinishWrite(DirectWriter writer) => throw new InvalidOperationException("No write has started.");
 
     void SetLength(long length);
 

@@ -42,7 +42,7 @@ internal static partial class PosixCalls
     /// True if a sandbox or the file system does not support the last system call: EPERM, EACCES, EINVAL, ENOSYS or EOPNOTSUPP. The call
     /// did not reach the disk, so a fallback is safe.
     /// </summary>
-    private static bool WasUnsupported => Marshal.GetLastPInvokeError() is 1 or 13 or 22 or 38 or 95;
+    public static bool WasUnsupported => Marshal.GetLastPInvokeError() is 1 or 13 or 22 or 38 or 95;
 
     /// <summary>
     /// Returns a path's device and inode with stat(2), following links. Null if the path does not exist, or the system is not Linux.
@@ -178,7 +178,7 @@ internal static partial class PosixCalls
     private static partial int SyncFileSystem(int descriptor);
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags);
+    public static partial int Open(string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "close", SetLastError = true)]
     private static partial int Close(int descriptor);

@@ -23,6 +23,8 @@ public sealed class PosixDisk : IDisk
 
     public static PosixDisk Instance { get; } = new();
 
+    public int BlockBytes => DirectWriter.BlockBytes;
+
     public bool DirectoryExists(string path) => Directory.Exists(path);
 
     public void CreateDirectory(string path) => Do("create", path, () => Directory.CreateDirectory(path));
@@ -157,6 +159,8 @@ public sealed class PosixDisk : IDisk
         return PosixCalls.TryFlushFileSystem(directory);
     }
 
+    public DirectWriter? TryCreateDirectWriter(string directory) => DirectWriter.TryCreate(directory);
+
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
     {
         var taken = -1;
@@ -196,6 +200,9 @@ public sealed class PosixDisk : IDisk
 /// <summary>A file handle; see <see cref="IDiskFile"/>.</summary>
 internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
 {
+    /// <summary>A second handle for direct writes, which the first such write opens.</summary>
+    private SafeFileHandle? _direct;
+
     public long Length => RandomAccess.GetLength(handle);
 
     public int Read(long offset, Span<byte> destination)
@@ -245,6 +252,11 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
         }
     }
 
+    public bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks) =>
+        (_direct ??= writer.TryOpen(path)) is { } direct && writer.TryStart(direct, offset, blocks);
+
+    public void FinishWrite(DirectWriter writer) => writer.Finish(path);
+
     public void SetLength(long length)
     {
         try
@@ -267,7 +279,11 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
 
     public void ReturnHandle() { }
 
-    public void Dispose() => handle.Dispose();
+    public void Dispose()
+    {
+        _direct?.Dispose();
+        handle.Dispose();
+    }
 }
 
 /// <summary>

@@ -162,6 +162,35 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         public override void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts) =>
             owner.Change(path, () => base.WriteVectored(offset, parts));
 
+        /// <summary>Starts a write, which counts as a running flush until it is finished.</summary>
+        public override bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks)
+        {
+            if (owner.Fault is not null)
+                return false;
+            owner._flushes.Begin();
+            var hasStarted = base.TryStartWrite(writer, offset, blocks);
+            if (!hasStarted)
+                owner._flushes.End();
+            return hasStarted;
+        }
+
+        public override void FinishWrite(DirectWriter writer)
+        {
+            try
+            {
+                base.FinishWrite(writer);
+            }
+            catch (IOException e)
+            {
+                owner.RecordFault(e);
+                throw;
+            }
+            finally
+            {
+                owner._flushes.End();
+            }
+        }
+
         public override void SetLength(long length) => owner.Change(path, () => base.SetLength(length));
 
         public override void Flush() => owner.Change(path, base.Flush, keepsContent: true, owner._flushes);

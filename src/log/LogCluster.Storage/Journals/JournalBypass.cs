@@ -1,47 +1,78 @@
+using System.Collections.Concurrent;
+
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
 /// Flushes logs directly when their new batches are too large for the journal, so that those bytes are written only once. It runs
 /// concurrently with journal flushes, and so does not delay other logs' small batches. It also serves logs that flush only selected
 /// batches. Thread-safe.
+/// <para>
+/// Bypassing saves a log's second write, and costs a flush. <see cref="BytesMin"/> is the size at which both take equally long, measured on
+/// this disk. The slower the disk writes, the smaller the appends that bypass the journal.
+/// </para>
 /// </summary>
-public sealed class JournalBypass
+public sealed class JournalBypass(IDisk disk)
 {
-    /// <summary>The time budget for flushing all waiting logs one after another. Beyond it, the journal is faster.</summary>
-    private const double RoundMsMax = 15;
     private const double FlushMsMin = 0.2;
 
     /// <summary>An append of this size always bypasses the journal, where it would delay the small batches of all other logs.</summary>
     internal const int AlwaysBytesMin = 768 << 10;
+
+    /// <summary>The lower limit of <see cref="BytesMin"/>, below which the rewritten last page of a segment outweighs the saving.</summary>
+    private const int LeastBytesMin = 12 << 10;
+
+    /// <summary>The smallest frame whose write time shows the disk's throughput rather than its latency.</summary>
+    private const int MeasuredFrameBytesMin = 128 << 10;
+
+    /// <summary>The weight that the earlier frames retain in the measured throughput, per frame.</summary>
+    private const double Decay = 0.95;
+
+    /// <summary>The number of concurrent flushes, which the file system and the disk can combine.</summary>
+    private const int ThreadsMax = 8;
 
     private readonly Lock _lock = new();
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;
 
     /// <summary>
-    /// The estimated fixed cost of a flush, excluding data transfer. It falls quickly after fast flushes, and rises slowly after slow ones.
+    /// The estimated time that one more log adds to a round. It falls quickly after fast flushes, and rises slowly after slow ones.
     /// </summary>
-    private double _flushMs = 2;
+    private double _flushMs = 0.3;
 
-    /// <summary>
-    /// The append size at which a log may bypass the journal. Writing this many bytes twice costs about as much as one extra flush.
-    /// </summary>
-    internal static int BytesMin => Knob.Of(64 << 10, name: "BypassBytesMin");
+    /// <summary>The size and the write time of the recent large frames. Until the first, they assume a common SSD.</summary>
+    private (double Bytes, double Ms) _journaled = (400_000, 1);
+
+    /// <summary>The bytes per flush at which a log may bypass the journal.</summary>
+    /// <remarks>The journal stores at half its throughput, because the segments write each byte again. A stale value is harmless.</remarks>
+    internal double BytesMin => Math.Min(BypassBytesMin, Math.Max(LeastBytesMin, _flushMs * _journaled.Bytes / _journaled.Ms / 2));
+
+    private static int BypassBytesMin => Knob.Of(AlwaysBytesMin);
 
     private static int BypassingLogsMax => Knob.Of(32);
 
     /// <summary>Called when <see cref="TryFlush"/> is due. Runs under locks, so it must only schedule the work.</summary>
     public Action? FlushDue { get; set; }
 
-    /// <summary>
-    /// Whether another log may bypass the journal. Always true for the first log, so that a previously slow disk is measured again.
-    /// </summary>
+    /// <summary>Whether another log may bypass the journal.</summary>
     internal bool HasRoom
     {
         get
         {
             lock (_lock)
-                return _waiting.Count + _flushingCount < Math.Min(BypassingLogsMax, RoundMsMax / _flushMs);
+                return _waiting.Count + _flushingCount < BypassingLogsMax;
+        }
+    }
+
+    /// <summary>Records how long the journal took to write a frame.</summary>
+    internal void OnJournaled(int frameBytes, TimeSpan elapsed)
+    {
+        if (frameBytes < MeasuredFrameBytesMin || elapsed <= TimeSpan.Zero)
+            return;
+        lock (_lock)
+        {
+            _journaled = ((Decay * _journaled.Bytes) + frameBytes, (Decay * _journaled.Ms) + elapsed.TotalMilliseconds);
+            // Without this, one slow flush would prevent all further ones, and so its own correction.
+            _flushMs = Math.Max(FlushMsMin, _flushMs * 0.999);
         }
     }
 
@@ -60,28 +91,29 @@ public sealed class JournalBypass
         lock (_lock)
             (logs, _waiting, _flushingCount) = (_waiting, [], _waiting.Count);
 
-        // The disk writes the other logs while this thread waits for the first.
-        foreach (var log in logs.Skip(1))
-            log.StartWriteBack();
-
-        var postponed = new List<IJournaledLog>();
-        foreach (var log in logs)
+        if (logs.Count == 0)
+            return true;
+        var postponed = new ConcurrentQueue<IJournaledLog>();
+        var startedAt = time.GetTimestamp();
+        disk.RunInParallel([.. logs.Select<IJournaledLog, Action>(log => () => Flush(log))], ThreadsMax);
+        var flushMs = time.GetElapsedTime(startedAt).TotalMilliseconds / logs.Count;
+        lock (_lock)
         {
-            var startedAt = time.GetTimestamp();
+            _flushMs = Math.Clamp(flushMs, Math.Max(FlushMsMin, _flushMs / 2), _flushMs * Math.Pow(1.02, logs.Count));
+            _waiting.UnionWith(postponed);
+        }
+
+        return postponed.IsEmpty;
+
+        void Flush(IJournaledLog log)
+        {
             var isDone = log.TryFlush();
             lock (_lock)
-                (_flushingCount, _flushMs) = (
-                    _flushingCount - 1,
-                    Math.Clamp(time.GetElapsedTime(startedAt).TotalMilliseconds, Math.Max(FlushMsMin, _flushMs / 2), _flushMs * 1.02)
-                );
+                _flushingCount--;
             if (isDone)
                 log.OnSynced();
             else
-                postponed.Add(log);
+                postponed.Enqueue(log);
         }
-
-        lock (_lock)
-            _waiting.UnionWith(postponed);
-        return postponed.Count == 0;
     }
 }

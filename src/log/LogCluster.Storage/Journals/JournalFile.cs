@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Journals;
 internal sealed class JournalFile(string path)
 {
     private const int FrameDigits = 20;
-    private const string Prefix = "journal-";
+    public const string Prefix = "journal-";
 
     /// <summary>"LCJ1": the sync marker of files from earlier builds, whose names have none.</summary>
     private const string FixedSyncMarker = "1279478321";
@@ -35,6 +35,8 @@ internal sealed class JournalFile(string path)
     /// <summary>The logs that still depend on this file for durability. They may have been truncated since it was written.</summary>
     public IEnumerable<IJournaledLog> Unflushed =>
         _ends.Where(end => !end.Key.IsClosed && end.Key.RecoveryPoint < Math.Min(end.Value, end.Key.LogEndOffset)).Select(end => end.Key);
+
+    public IEnumerable<IJournaledLog> Logs => _ends.Keys;
 
     public bool IsObsolete => !IsKept && !Unflushed.Any();
 

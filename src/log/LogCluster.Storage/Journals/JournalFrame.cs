@@ -6,19 +6,20 @@ namespace LogCluster.Storage.Journals;
 /// <summary>
 /// The on-disk unit of the journal: the entries that one flush makes durable. The header contains a sync marker, the frame number, the
 /// length and a CRC-32C of the rest. Each entry contains a log's previous end offset and the batches appended there; an entry without
-/// batches is a truncation. Requires the journal's locks.
+/// batches is a truncation. An entry without a topic pads the frame to whole blocks. Requires the journal's locks.
 /// </summary>
-/// <param name="syncMarker">
-/// The first bytes of each frame, which recovery searches for after corrupt data. It is random, so that a client cannot forge a frame
-/// inside a record.
-/// </param>
-internal sealed class JournalFrame(int syncMarker, long number, int capacityBytes = 512) : IDisposable
+internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisposable
 {
     public const int HeaderBytes = 20;
 
     private const int NumberAt = 4;
     private const int LengthAt = 12;
     private const int CrcAt = 16;
+
+    /// <summary>The size of an entry with an empty topic name and no batches.</summary>
+    private const int EntryBytesMin = 42;
+
+    private static readonly byte[] Zeros = new byte[DirectWriter.BlockBytes];
 
     private readonly Dictionary<IJournaledLog, JournaledEnd> _ends = [];
     private WireWriter? _bytes;
@@ -32,9 +33,6 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
     /// <summary>The logs with entries in this frame, each with its end offset after its last entry.</summary>
     public IReadOnlyDictionary<IJournaledLog, JournaledEnd> Ends => _ends;
 
-    /// <summary>The appends that were announced for this frame; null if there are none.</summary>
-    public SiblingAppends? Siblings { get; set; }
-
     /// <summary>Adds an entry for a log's append or truncation to this frame.</summary>
     /// <param name="batches">The appended batches; empty for a truncation.</param>
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
@@ -43,7 +41,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
         if (_bytes is null)
         {
             _bytes = new WireWriter(capacityBytes);
-            _bytes.WriteInt32(syncMarker);
+            _bytes.WriteInt32(0);
             _bytes.WriteInt64(number);
             _bytes.WriteInt64(0);
         }
@@ -57,10 +55,28 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
         _ends[log] = new JournaledEnd(end, batches.IsEmpty || (_ends.TryGetValue(log, out var known) && known.IsTruncated));
     }
 
-    /// <summary>Fills in the length and checksum, and returns the frame's bytes.</summary>
-    public ReadOnlySpan<byte> Seal()
+    /// <summary>
+    /// Pads the frame to whole blocks, so that the next frame rewrites no acknowledged block. Call it after the last entry.
+    /// </summary>
+    public void Pad(int blockBytes)
+    {
+        Invariant.Check(_bytes is not null && blockBytes <= Zeros.Length);
+        if (_bytes.Position % blockBytes == 0)
+            return;
+        var fillBytes = (blockBytes - ((_bytes.Position + EntryBytesMin) % blockBytes)) % blockBytes;
+        _bytes.WriteRaw(Zeros.AsSpan(0, EntryBytesMin - sizeof(int)));
+        _bytes.WriteBytes(Zeros.AsSpan(0, fillBytes));
+    }
+
+    /// <summary>Fills in the header, and returns the frame's bytes.</summary>
+    /// <param name="syncMarker">
+    /// The first bytes of each frame in a file, which recovery searches for after corrupt data. It is random, so that neither a frame
+    /// inside a client's record nor a frame from the former use of a recycled file is replayed.
+    /// </param>
+    public ReadOnlySpan<byte> Seal(int syncMarker)
     {
         Invariant.Check(_bytes is not null);
+        _bytes.PatchInt32(0, syncMarker);
         _bytes.PatchInt32(LengthAt, _bytes.Position - HeaderBytes);
         _bytes.PatchInt32(CrcAt, (int)Checksum(_bytes.WrittenSpan));
         return _bytes.WrittenSpan;
@@ -89,7 +105,8 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
             var partition = new TopicPartition(reader.ReadString(), reader.ReadInt32());
             var (topicId, from, end) = (reader.ReadUuid(), reader.ReadInt64(), reader.ReadInt64());
             var length = reader.ReadBytes().Length;
-            entries.Add(new JournalEntry(partition, topicId, from, end, position + HeaderBytes + reader.Position - length, length));
+            if (partition.Topic.Length > 0)
+                entries.Add(new JournalEntry(partition, topicId, from, end, position + HeaderBytes + reader.Position - length, length));
         }
 
         Invariant.Check(!reader.Failed);

@@ -1,10 +1,16 @@
+using LogCluster.Storage.Directories;
+
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
 /// The group commit journal of a log directory (<c>flush.policy=group</c>): one flush makes the appends of all its logs durable. Appenders
-/// add entries to an in-memory frame; <see cref="TrySync"/> writes and flushes it while the next frame fills. Only crash recovery reads the
-/// journal. <see cref="Trim"/> deletes a file once its batches are durable in the segments. No file exists unless a topic uses this policy.
-/// Thread-safe.
+/// add entries to an in-memory frame, which is written while the next frame fills. Only crash recovery reads the journal.
+/// <see cref="Trim"/> removes a file once its batches are durable in the segments. Thread-safe.
+/// <para>
+/// A frame is <em>open</em> while it accepts entries, then <em>current</em> until it is durable. <see cref="TrySyncDirectly"/> starts the
+/// write of the current frame and later finishes it, without blocking. <see cref="TrySync"/> blocks, and handles every other case: a file
+/// that must be created or extended, a full disk, and a file system without direct I/O.
+/// </para>
 /// </summary>
 public sealed class LogJournal : IDisposable
 {
@@ -20,12 +26,10 @@ public sealed class LogJournal : IDisposable
     private static int CapacityBytesMax => Knob.Of(4 << 20, min: JournalFrame.HeaderBytes);
 
     /// <summary>
-    /// The space to preallocate with zeros for small frames. Overwriting it leaves the file length unchanged, so a flush writes no
-    /// metadata.
+    /// The journal bytes after which the write-back of the segments starts. That keeps their next flush short, so that it does not delay
+    /// acknowledgements.
     /// </summary>
-    private static int ZerosAheadBytes => Knob.Of(64 << 10, min: 2 << 10);
-
-    private static readonly byte[] PageOfZeros = new byte[4_096];
+    private static int WriteBackIntervalBytes => Knob.Of(4 << 20, min: 4 << 10);
 
     private readonly Lock _adding = new();
 
@@ -33,8 +37,8 @@ public sealed class LogJournal : IDisposable
     private readonly Lock _writing = new();
     private readonly IDisk _disk;
     private readonly string _directory;
-    private readonly long _fileBytesMax;
-    private readonly int _syncMarker;
+    private readonly TimeProvider _time;
+    private readonly JournalWriter _writer;
     private readonly Action<IOException> _failed;
     private readonly List<JournalFile> _files = [];
     private readonly List<IJournaledLog> _joined = [];
@@ -43,11 +47,8 @@ public sealed class LogJournal : IDisposable
 
     /// <summary>The frame being written. It is retained for a retry while the disk is full.</summary>
     private JournalFrame? _current;
-    private IDiskFile? _file;
-    private long _position;
-
-    /// <summary>The end of the preallocated zeros. Recovery treats them as a torn write.</summary>
-    private long _zerosEnd;
+    private long _currentSince;
+    private long _bytesSinceWriteBack;
     private long _syncedFrame;
 
     /// <summary>Why the current frame has to wait: the disk is full, or the process has no file descriptor left.</summary>
@@ -55,20 +56,17 @@ public sealed class LogJournal : IDisposable
     private volatile bool _isClosed;
 
     /// <summary>Creates the journal of a log directory.</summary>
-    /// <param name="bytesMax">The journal size above which logs are flushed, so that files can be deleted.</param>
-    /// <param name="syncMarker">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
     /// <param name="failed">
     /// Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.
     /// </param>
-    internal LogJournal(IDisk disk, string directory, long bytesMax, int syncMarker, Action<IOException> failed) =>
-        (_disk, _directory, _fileBytesMax, _syncMarker, _failed, _next) = (
-            disk,
-            directory,
-            bytesMax / FilesMax,
-            syncMarker,
-            failed,
-            new JournalFrame(syncMarker, 1)
-        );
+    internal LogJournal(IDisk disk, string directory, LogDirectoryOptions options, Action<IOException> failed)
+    {
+        (_disk, _directory, _failed, _next) = (disk, directory, failed, new JournalFrame(1));
+        (_time, Bypass) = (options.Time, new JournalBypass(disk));
+        var fileBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(directory) / 8) / FilesMax;
+        Spares = new SpareFiles(disk, directory, _time);
+        _writer = new JournalWriter(disk, directory, fileBytesMax, Spares, new Random(options.Random.Next()), _time);
+    }
 
     /// <summary>
     /// Returns whether a log directory contains journal files, which means that no clean shutdown followed the last journal write.
@@ -76,15 +74,17 @@ public sealed class LogJournal : IDisposable
     public static bool HasFilesIn(IDisk disk, string directory) => JournalFile.FindAll(disk, directory).Count > 0;
 
     /// <summary>
-    /// Called after each frame's first entry and after its last announced entry, to schedule <see cref="TrySync"/> and
-    /// <see cref="Notify"/>. Runs under locks, so it must not do the work itself.
+    /// Called after each frame's first entry, to schedule a sync and <see cref="Notify"/>. Runs under locks, so it must not do the work
+    /// itself.
     /// </summary>
     public Action? EntryAdded { get; set; }
 
     /// <summary>Called when logs should be flushed or files may be obsolete. Runs under locks, so it must only schedule the work.</summary>
     public Action? MaintenanceDue { get; set; }
 
-    public JournalBypass Bypass { get; } = new();
+    public JournalBypass Bypass { get; }
+
+    internal SpareFiles Spares { get; }
 
     /// <summary>The number of the latest durable frame.</summary>
     internal long SyncedFrame => Volatile.Read(ref _syncedFrame);
@@ -102,8 +102,7 @@ public sealed class LogJournal : IDisposable
         lock (_adding)
         {
             frame = _next;
-            var endsWait = frame.Siblings?.OnAppended(log) == true;
-            isDue = frame.IsEmpty || endsWait;
+            isDue = frame.IsEmpty;
             frame.Add(log, from, end, batches);
         }
 
@@ -114,41 +113,46 @@ public sealed class LogJournal : IDisposable
         return frame.Number;
     }
 
-    /// <summary>Announces one append to each of these logs, unless the open frame already has entries, which must not wait.</summary>
-    internal void Announce(IEnumerable<IJournaledLog> logs)
-    {
-        lock (_adding)
-        {
-            if (_next.IsEmpty)
-                _next.Siblings = new(logs);
-        }
-    }
-
-    /// <summary>Called for an append that gets no entry now, so that the next flush does not wait for it.</summary>
-    internal void OnBypassed(IJournaledLog log)
-    {
-        bool endsWait;
-        lock (_adding)
-            endsWait = _next.Siblings?.OnAppended(log) == true;
-        if (endsWait)
-            EntryAdded?.Invoke();
-    }
-
-    /// <summary>
-    /// Returns true, at most once per frame, if announced appends are still missing. The caller should then postpone <see cref="TrySync"/>
-    /// until the next <see cref="EntryAdded"/> or a short timeout.
-    /// </summary>
-    public bool TryDeferSync()
-    {
-        lock (_adding)
-            return !_next.IsEmpty && _next.Siblings?.TryDefer() == true;
-    }
-
     /// <summary>
     /// The error that prevents the journal from growing, or null. Appends are rejected meanwhile, because they could not be acknowledged.
     /// </summary>
     internal IOException? Shortage =>
         _shortage is { } fault ? new($"The journal in {_directory} cannot grow: {fault.Message}", fault.HResult) : null;
+
+    /// <summary>
+    /// Enables <see cref="TrySyncDirectly"/>, and returns the descriptor that signals when to call it again. Returns null if the file
+    /// system does not support direct I/O. Call it once.
+    /// </summary>
+    public int? EnableDirectWrites()
+    {
+        lock (_writing)
+            return _writer.EnableDirectWrites();
+    }
+
+    /// <summary>
+    /// Finishes a completed write, and starts writing the open frame, without waiting for the disk. Returns false if the caller must run
+    /// <see cref="TrySync"/> on a thread that may block. Throws <see cref="IOException"/> when the log directory has failed.
+    /// </summary>
+    public bool TrySyncDirectly()
+    {
+        if (!_writing.TryEnter())
+            return false;
+        try
+        {
+            if (_isClosed || _writer.IsInFlight)
+                return true;
+            if (_writer.HasStarted)
+                FinishDirectWrite();
+            // A frame that has failed before also takes the blocking path.
+            if (_current is not null || Volatile.Read(ref _next).SizeBytes > _writer.DirectBytesMax)
+                return false;
+            return !TryTakeNext() || _writer.TryStart(_current!);
+        }
+        finally
+        {
+            _writing.Exit();
+        }
+    }
 
     /// <summary>
     /// Makes all previously added entries durable. Returns false while the disk is full or no file can be opened; a later call then
@@ -158,8 +162,11 @@ public sealed class LogJournal : IDisposable
     {
         lock (_writing)
         {
-            // A frame that the full disk rejected comes before the next one.
-            return _isClosed || ((_current is null || TryFinish(_current)) && (!TryTakeNext() || TryFinish(_current!)));
+            if (_isClosed)
+                return true;
+            if (_writer.HasStarted)
+                FinishDirectWrite();
+            return (_current is null || TryWrite(_current)) && (!TryTakeNext() || TryWrite(_current!));
         }
     }
 
@@ -169,24 +176,42 @@ public sealed class LogJournal : IDisposable
         {
             if (_next.IsEmpty)
                 return false;
-            (_current, _next) = (
-                _next,
-                new JournalFrame(_syncMarker, _next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax))
-            );
-            return true;
+            (_current, _next) = (_next, new JournalFrame(_next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax)));
         }
+
+        _current.Pad(_disk.BlockBytes);
+        _currentSince = _time.GetTimestamp();
+        return true;
     }
 
-    private bool TryFinish(JournalFrame frame)
+    /// <summary>Waits for the started write. Unless the device has failed, a frame that it could not write remains current.</summary>
+    private void FinishDirectWrite()
     {
         try
         {
-            if (!TryWrite(frame.Number, frame.Seal()))
+            _writer.Finish(_current!);
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            return;
+        }
+        catch (IOException fault)
+        {
+            _failed(fault);
+            throw;
+        }
+
+        OnDurable(_current!);
+    }
+
+    private bool TryWrite(JournalFrame frame)
+    {
+        try
+        {
+            if (!TryAppend(frame))
                 return false;
             // A failed flush is never retried, because the operating system may have dropped the unwritten pages.
-            _file!.Flush();
-            if (_position == 0)
-                _disk.FlushDirectory(_directory);
+            _writer.Flush(frame);
         }
         catch (IOException fault) when (OutOfHandles.Is(fault))
         {
@@ -199,77 +224,48 @@ public sealed class LogJournal : IDisposable
             throw;
         }
 
-        _shortage = null;
-        _position += frame.SizeBytes;
-        Note(frame);
-        Invariant.Check(_writing.IsHeldByCurrentThread && frame.Number > SyncedFrame);
-        Volatile.Write(ref _syncedFrame, frame.Number);
-        lock (_adding)
-            _synced.AddRange(frame.Ends.Keys);
-        frame.Dispose();
-        _current = null;
+        OnDurable(frame);
         return true;
     }
 
-    private bool TryWrite(long number, ReadOnlySpan<byte> frame)
+    private bool TryAppend(JournalFrame frame)
     {
         try
         {
-            if (_file is null || (_position > 0 && _position + frame.Length > _fileBytesMax))
-                StartFile(JournalFile.PathOf(_directory, number, _syncMarker));
-            _file!.Write(_position, frame);
-            WriteZerosAfter(frame.Length);
+            if (!_writer.HasRoomFor(frame))
+            {
+                var file = new JournalFile(_writer.StartFile(frame.Number));
+                lock (_files)
+                    _files.Add(file);
+                MaintenanceDue?.Invoke();
+            }
+
+            _writer.Write(frame);
             return true;
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // If a shorter frame followed, recovery would mistake the remaining bytes for corruption.
-            _file?.SetLength(_position);
+            _writer.RemovePartialFrame();
             _shortage = fault;
             return false;
         }
     }
 
-    private void WriteZerosAfter(int frameBytes)
+    private void OnDurable(JournalFrame frame)
     {
-        // The zeros must cover several frames, or they would only add I/O. A new file gets few.
-        const int FramesMin = 8;
-        var end = _position + frameBytes;
-        var count = (int)Math.Min(Math.Min(ZerosAheadBytes, _position), _fileBytesMax - end);
-        if (end < _zerosEnd || count / FramesMin < frameBytes)
+        Invariant.Check(_writing.IsHeldByCurrentThread && frame.Number > SyncedFrame);
+        _shortage = null;
+        Note(frame);
+        Volatile.Write(ref _syncedFrame, frame.Number);
+        lock (_adding)
+            _synced.AddRange(frame.Ends.Keys);
+        Bypass.OnJournaled(frame.SizeBytes, _time.GetElapsedTime(_currentSince));
+        _bytesSinceWriteBack += frame.SizeBytes;
+        frame.Dispose();
+        _current = null;
+        if (_bytesSinceWriteBack < WriteBackIntervalBytes)
             return;
-        _zerosEnd = end + count;
-        try
-        {
-            // Linux keeps a large write in large pages, and each flush would then have to look at all of such a page.
-            for (var at = end; at < _zerosEnd; at += PageOfZeros.Length)
-                _file!.Write(at, PageOfZeros.AsSpan(0, (int)Math.Min(PageOfZeros.Length, _zerosEnd - at)));
-        }
-        catch (IOException fault) when (DiskFull.Is(fault))
-        {
-            // The frame itself was written.
-        }
-    }
-
-    private void StartFile(string path)
-    {
-        Invariant.Check(_writing.IsHeldByCurrentThread);
-        // Only the last file may have a torn end.
-        if (_zerosEnd > _position)
-        {
-            _file!.SetLength(_position);
-            _file.Flush();
-        }
-
-        _zerosEnd = 0;
-        var file = _disk.Open(path, DiskOpen.CreateNew);
-        _file?.Dispose();
-        lock (_files)
-        {
-            _files.Add(new JournalFile(path));
-            (_file, _position) = (file, 0);
-        }
-
+        _bytesSinceWriteBack = 0;
         MaintenanceDue?.Invoke();
     }
 
@@ -291,17 +287,28 @@ public sealed class LogJournal : IDisposable
             _files.ForEach(file => file.Forget(log));
     }
 
-    /// <summary>Notifies the logs whose entries became durable, and starts the write-back of their segments.</summary>
+    /// <summary>Notifies the logs whose entries became durable.</summary>
     public void Notify()
     {
         List<IJournaledLog> synced;
         lock (_adding)
+        {
+            if (_synced.Count == 0)
+                return;
             (synced, _synced) = (_synced, []);
+        }
+
         foreach (var log in synced)
             log.OnSynced();
-        // Early write-back keeps the next flush of the segments short, so that it does not delay acknowledgements.
-        foreach (var log in synced)
-            log.StartWriteBack();
+    }
+
+    /// <summary>Starts the write-back of the segments that have entries in the latest file. May block.</summary>
+    internal void StartWriteBack()
+    {
+        List<IJournaledLog> logs;
+        lock (_files)
+            logs = _files.Count == 0 ? [] : [.. _files[^1].Logs];
+        logs.ForEach(log => log.StartWriteBack());
     }
 
     /// <summary>Schedules a one-time flush of a log whose existing batches are neither durable nor journaled.</summary>
@@ -341,13 +348,14 @@ public sealed class LogJournal : IDisposable
         EntryAdded?.Invoke();
     }
 
-    /// <summary>Deletes the files whose batches are durable in the segments.</summary>
-    internal void Trim()
+    /// <summary>Removes the files whose batches are durable in the segments.</summary>
+    /// <param name="recycles">Whether the disk has room for <see cref="SpareFiles"/>.</param>
+    internal void Trim(bool recycles)
     {
         var obsolete = new List<JournalFile>();
         lock (_files)
         {
-            var past = _files.Take(_file is null ? _files.Count : _files.Count - 1);
+            var past = _files.Take(_files is [.., { IsOld: false }] ? _files.Count - 1 : _files.Count);
             foreach (var (index, file) in past.Index())
             {
                 // Truncation entries are needed as long as an older file exists.
@@ -356,17 +364,20 @@ public sealed class LogJournal : IDisposable
             }
         }
 
-        Delete(obsolete);
+        Remove(obsolete, recycles);
     }
 
-    private void Delete(List<JournalFile> files)
+    private void Remove(List<JournalFile> files, bool recycles)
     {
         if (files.Count == 0)
             return;
+        var spares = new List<string>();
         foreach (var file in files)
         {
             if (file.HasUnusedEntries)
                 _disk.Rename(file.Path, _disk.UnusedPath(file.Path + ".damaged"));
+            else if (recycles && !file.IsOld)
+                spares.Add(Spares.Retire(file.Path));
             else
                 _disk.DeleteFile(file.Path);
         }
@@ -375,6 +386,7 @@ public sealed class LogJournal : IDisposable
         _disk.FlushDirectory(_directory);
         lock (_files)
             _files.RemoveAll(files.Contains);
+        Spares.Add(spares);
     }
 
     /// <summary>Adopts the journal files from before a crash, after their entries were replayed.</summary>
@@ -383,7 +395,7 @@ public sealed class LogJournal : IDisposable
     {
         lock (_files)
             _files.AddRange(files);
-        _next = new JournalFrame(_syncMarker, nextFrame);
+        _next = new JournalFrame(nextFrame);
         _syncedFrame = nextFrame - 1;
     }
 
@@ -399,7 +411,8 @@ public sealed class LogJournal : IDisposable
             files = [.. _files.Where((file, index) => !file.IsKept && !(file.HasTruncations && firstKept >= 0 && firstKept < index))];
         }
 
-        Delete(files);
+        Remove(files, recycles: false);
+        Spares.DeleteAll();
     }
 
     /// <summary>Closes the journal, and leaves its files for the next startup.</summary>
@@ -410,7 +423,7 @@ public sealed class LogJournal : IDisposable
             // Trim must not assume that logs closed after this point were flushed.
             lock (_files)
                 _isClosed = true;
-            _file?.Dispose();
+            _writer.Dispose();
         }
     }
 }

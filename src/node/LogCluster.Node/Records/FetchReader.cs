@@ -5,6 +5,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Groups;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Records;
 
@@ -26,6 +27,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     /// The size charged for a pending download, so that a fetch of many partitions starts only the downloads that it can return.
     /// </summary>
     private const int DownloadBytes = 1 << 20;
+
+    /// <summary>
+    /// The response size from which a follower fetches during its flush. That may cost an empty fetch, which is negligible beside this
+    /// size.
+    /// </summary>
+    private static int FetchAheadBytesMin => Knob.Of(256 << 10);
 
     public bool IsReplica => options.Replica != NodeId.None;
 
@@ -105,6 +112,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 loading = (topic, loading.Bytes + DownloadBytes);
         }
 
+        round.AllowsFetchAhead = IsReplica && round.TotalBytes >= FetchAheadBytesMin && node.Partitions.IsFinalizedAt(ReleaseLevel.V013);
         return round;
     }
 
@@ -132,7 +140,10 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             target.Wanted.LogStartOffset,
             LacksSpace: target.Wanted.BytesMax == 0,
             options.SentAfterMs
-        );
+        )
+        {
+            DurableOffset = target.Wanted.DurableOffset,
+        };
         var throttle =
             partition.Settings.IsGrowing ? replicas.Throttles.Growth
             : partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition) ? replicas.Throttles.Leader
@@ -250,6 +261,9 @@ public sealed class FetchRound(int targets) : IDisposable
     internal List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = new(targets);
 
     public long TotalBytes { get; private set; }
+
+    /// <summary>Whether the response tells the follower of each <see cref="PartitionRead.MayFetchAhead"/>.</summary>
+    public bool AllowsFetchAhead { get; internal set; }
 
     /// <summary>Whether any partition is waiting for a download from tiered storage.</summary>
     public bool IsLoading { get; private set; }

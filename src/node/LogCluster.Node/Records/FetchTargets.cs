@@ -225,7 +225,11 @@ public readonly record struct FetchPosition(
     LeaderEpoch CurrentEpoch,
     LeaderEpoch LastFetchedEpoch,
     long LogStartOffset
-);
+)
+{
+    /// <inheritdoc cref="ReplicaFetch.DurableOffset"/>
+    public long? DurableOffset { get; init; }
+}
 
 /// <summary>The partition of a fetch: named by topic id from version 13 on, by topic name before.</summary>
 public readonly record struct FetchKey(Uuid TopicId, string TopicName, int Partition);

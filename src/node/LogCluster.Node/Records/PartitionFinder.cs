@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Partitions;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Records;
 
@@ -12,6 +13,8 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
 {
     /// <summary>The number of registered brokers.</summary>
     public int BrokerCount => metadata.Current.Brokers.Count;
+
+    public bool IsFinalizedAt(ReleaseLevel level) => metadata.Current.IsFinalizedAt(level);
 
     /// <summary>
     /// Returns the replica of a partition on this node. Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.

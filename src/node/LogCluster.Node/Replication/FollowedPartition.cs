@@ -14,6 +14,8 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
     /// <summary>The leader epoch of this assignment. A new epoch creates a new assignment, possibly to another fetcher.</summary>
     public LeaderEpoch Epoch => epoch;
 
+    public TopicIdPartition Key => new(partition.TopicId, partition.TopicPartition.Partition);
+
     public RetryTimer Backoff => backoff;
 
     /// <summary>The offset of the last fetch, answered or not.</summary>
@@ -21,6 +23,11 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
 
     /// <summary>When <see cref="FetchOffset"/> was set, on the wall clock.</summary>
     public long RequestedAtMs { get; set; }
+
+    /// <summary>
+    /// Whether the next fetch may be sent before the last response's records are durable; see <see cref="UnsyncedPartitions"/>.
+    /// </summary>
+    public bool FetchesAhead { get; set; }
 
     /// <summary>True if the replica had every committed record after the last response.</summary>
     public bool IsCaughtUp { get; set; }

@@ -34,18 +34,12 @@ internal sealed partial class ReplicaFetcher(
     /// <summary>The pause for throttled partitions. It is shorter than a quota sample, so they resume promptly.</summary>
     private static readonly TimeSpan ThrottlePause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>
-    /// How long the next fetch waits for the previous records to become durable (<c>flush.policy=group</c>). Slower partitions are then
-    /// omitted from the fetch.
-    /// </summary>
-    private static readonly TimeSpan SyncMax = TimeSpan.FromMilliseconds(100);
-
     private readonly Lock _lock = new();
     private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
     private readonly AsyncSignal _wakes = new(time);
     private readonly Dictionary<TopicIdPartition, FollowedPartition> _followed = [];
     private readonly PartitionQueue _outdated = new();
-    private readonly List<Partition> _unsynced = [];
+    private readonly UnsyncedPartitions _unsynced = new(time);
     private readonly FetcherSession _session = new();
     private readonly RetryTimer _backoff = new(time, settings.BackoffMax);
     private volatile bool _isStopping;
@@ -156,6 +150,8 @@ internal sealed partial class ReplicaFetcher(
             {
                 (followed.FetchOffset, followed.RequestedAtMs) = (position.Offset, time.WallClockMs());
                 var wanted = source.Describe(key.Partition, position);
+                if (followed.FetchesAhead)
+                    wanted.DurableOffset = followed.Partition.Log.Journal.AcknowledgeableOffset;
                 if (followed.Partition.Faults.LacksSpace)
                 {
                     // The leader keeps a replica that asks for nothing out of the ISR. It still learns which records it may delete.
@@ -176,28 +172,12 @@ internal sealed partial class ReplicaFetcher(
 
     private TimeSpan PauseOf(FollowedPartition followed)
     {
-        if (!followed.Partition.IsSynced)
-            return SyncMax;
+        if (!followed.FetchesAhead && !followed.Partition.IsSynced)
+            return UnsyncedPartitions.WaitMax;
         if (followed.IsSeekingBucket)
             return ThrottlePause;
         var left = followed.Backoff.Left;
         return left < ThrottlePause && IsThrottled(followed.Partition) && !followed.IsCaughtUp && quota.IsExceeded ? ThrottlePause : left;
-    }
-
-    /// <summary>
-    /// Waits until the fetched records are durable. One flush covers a whole log directory, so many partitions take little longer than one.
-    /// </summary>
-    private async Task WaitUntilSyncedAsync()
-    {
-        var startedAt = time.GetTimestamp();
-        foreach (var partition in _unsynced)
-        {
-            var left = SyncMax - time.GetElapsedTime(startedAt);
-            await partition.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
-        }
-
-        _unsynced.ForEach(partition => partition.Faults.ReportJournalShortage());
-        _unsynced.Clear();
     }
 
     private static bool IsThrottled(Partition partition) =>
@@ -219,7 +199,7 @@ internal sealed partial class ReplicaFetcher(
     {
         try
         {
-            return await source.FetchAsync(_session);
+            return await source.FetchAsync(_session, mayWait: _unsynced.IsEmpty);
         }
         finally
         {
@@ -274,9 +254,10 @@ internal sealed partial class ReplicaFetcher(
             if (_unreachableSince is { } since)
                 LogLeaderReachable(source.Source, new Duration(time.GetElapsedTime(since)));
             _unreachableSince = null;
+            _unsynced.OnResponse(_outdated);
             await HandleAsync(response.Body);
-            if (_unsynced.Count > 0)
-                await WaitUntilSyncedAsync();
+            if (!_unsynced.IsEmpty)
+                await _unsynced.WaitAsync();
         }
         catch (IOException e)
         {
@@ -303,7 +284,7 @@ internal sealed partial class ReplicaFetcher(
                 source.OnResult(answer.ErrorCode);
                 await TryAppendAsync(followed, answer);
                 if (!followed.Partition.IsSynced)
-                    _unsynced.Add(followed.Partition);
+                    _unsynced.Add(followed, answer.MayFetchAhead);
                 if (++taken % PartitionsPerTurnMax == 0)
                     await Task.Yield();
             }

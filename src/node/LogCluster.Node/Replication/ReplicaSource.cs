@@ -26,12 +26,13 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
     /// <summary>
     /// Sends the next fetch of the session to the leader. Throws <see cref="IOException"/>. The caller disposes the response.
     /// </summary>
-    public Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session)
+    /// <param name="mayWait">False if the leader must respond at once, even without records.</param>
+    public Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session, bool mayWait)
     {
         var request = new FetchRequest
         {
             ReplicaState = new() { ReplicaId = self.Value, ReplicaEpoch = brokers.OwnEpoch },
-            MaxWaitMs = session.IsStarting ? 0 : (int)settings.WaitMax.TotalMilliseconds,
+            MaxWaitMs = session.IsStarting || !mayWait ? 0 : (int)settings.WaitMax.TotalMilliseconds,
             MinBytes = settings.MinBytes,
             WantsMarks = true,
             MaxBytes = settings.ResponseBytesMax,

@@ -43,6 +43,8 @@ public sealed record NodeSettings(
     /// <summary>The journal size limit in bytes (<c>logcluster.journal.bytes.max</c>).</summary>
     public long JournalBytesMax { get; private init; }
 
+    public bool UsesDirectIo { get; private init; }
+
     /// <summary>The tiered storage location; null if this node does not serve tiered logs.</summary>
     public BucketSettings? Bucket { get; private init; }
 
@@ -215,6 +217,7 @@ public sealed record NodeSettings(
             PortForwarders = config.PortForwarders,
             InterBrokerListener = (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
             JournalBytesMax = config.JournalBytesMax,
+            UsesDirectIo = config.JournalDirectIoEnable,
             RecoveryThreads = config.NumRecoveryThreadsPerDataDir,
             Bucket = isBroker ? BucketSettings.From(config, baseDirectory) : null,
             BaseDirectory = baseDirectory,

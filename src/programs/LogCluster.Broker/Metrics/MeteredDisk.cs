@@ -23,7 +23,17 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : Forwarding
 
     private sealed class MeteredFile(IDiskFile file, FlushMetrics metrics) : ForwardingFile(file)
     {
+        private long _writeStartedAt;
+
         public override void Flush() => metrics.Measure(base.Flush);
+
+        public override bool TryStartWrite(DirectWriter writer, long offset, ReadOnlySpan<byte> blocks)
+        {
+            _writeStartedAt = metrics.Now;
+            return base.TryStartWrite(writer, offset, blocks);
+        }
+
+        public override void FinishWrite(DirectWriter writer) => metrics.Measure(() => base.FinishWrite(writer), _writeStartedAt);
     }
 }
 
@@ -37,9 +47,12 @@ internal sealed class FlushMetrics(Meter meter, TimeProvider time)
     );
     private readonly Counter<long> _failed = meter.CreateCounter<long>("logcluster.disk.flush.errors", null, "Flushes that failed.");
 
-    public void Measure(Action flush)
+    public long Now => time.GetTimestamp();
+
+    /// <summary>Runs a flush, or finishes one that began at an earlier timestamp, and records its outcome.</summary>
+    public void Measure(Action flush, long? startedAt = null)
     {
-        var started = time.GetTimestamp();
+        var started = startedAt ?? Now;
         try
         {
             flush();

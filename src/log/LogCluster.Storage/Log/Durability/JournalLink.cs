@@ -57,17 +57,6 @@ public sealed class JournalLink : IJournaledLog
     public Action<Exception>? FlushFailed { get; set; }
 
     /// <summary>
-    /// Announces that each of these logs is about to get an append, so that the logs of one journal share a flush. It is only a hint: if
-    /// an append does not come, the flush of the others starts a few milliseconds later.
-    /// </summary>
-    public static void AnnounceAppends(IEnumerable<PartitionLog> logs)
-    {
-        var links = logs.Where(log => log.Config.FlushesInGroups).Select(log => log.Journal).Distinct();
-        foreach (var siblings in links.GroupBy(link => link._journal).Where(siblings => siblings.Count() > 1))
-            siblings.Key?.Announce(siblings);
-    }
-
-    /// <summary>
     /// Schedules a flush of all earlier records, if the log has a <see cref="LogConfig.FlushFilter"/>. Call it when the filter starts to
     /// select records that it has skipped so far.
     /// </summary>

@@ -8,7 +8,8 @@ namespace LogCluster.Storage;
 /// <para>
 /// If one flush would cover many bytes of the log, they are not journaled, and the <see cref="JournalBypass"/> flushes the log itself.
 /// Later small batches are deferred until then. Otherwise a crash could leave entries after a gap, which recovery would mistake for
-/// corruption. A log therefore bypasses the journal as long as it is busy enough to fill each flush.
+/// corruption. A log therefore bypasses the journal as long as it is busy enough to fill each flush. The first appends after a flush
+/// cannot show that yet, so they follow the log's recent flushes.
 /// </para>
 /// A log with a <see cref="LogConfig.FlushFilter"/> uses only the bypass, so it may have unflushed batches without entries.
 /// </summary>
@@ -31,6 +32,12 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     /// <summary>The size of the deferred appends during a bypass; otherwise this log's bytes in the latest frame.</summary>
     private long _gatheredBytes;
 
+    /// <summary>The bytes that were appended since the last bypass flush or journal frame.</summary>
+    private long _unflushedBytes;
+
+    /// <summary>The moving average of the bytes per bypass flush.</summary>
+    private double _bytesPerFlush;
+
     /// <summary>Starts journaling the log, and schedules a flush if its existing content is not durable.</summary>
     public void Join(long logEndOffset)
     {
@@ -43,12 +50,12 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     public void Append(long from, long end, ReadOnlySpan<byte> batches, DeferredValues? deferred)
     {
         if (_bypassed is null && (_unsynced.Count == 0 || _unsynced[^1].Frame != journal.OpenFrame))
-            _gatheredBytes = 0;
+            (_gatheredBytes, _unflushedBytes) = (0, 0);
         _gatheredBytes += batches.Length;
-        var isLarge = _gatheredBytes >= JournalBypass.BytesMin;
+        _unflushedBytes += batches.Length;
+        var isLarge = Math.Max(_gatheredBytes, _bytesPerFlush) >= journal.Bypass.BytesMin;
         if (_bypassed is { } known)
         {
-            journal.OnBypassed(log);
             // The log may have been truncated meanwhile.
             _bypassed = known with { From = Math.Min(known.From, from) };
             if (isLarge)
@@ -62,7 +69,6 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         }
         else if (isLarge && (batches.Length >= JournalBypass.AlwaysBytesMin || journal.Bypass.HasRoom))
         {
-            journal.OnBypassed(log);
             Bypass(from, end);
         }
         else
@@ -121,6 +127,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
             journal.Join(log);
         if (_bypassed is not { } bypassed)
             return;
+        (_bytesPerFlush, _unflushedBytes) = (((3 * _bytesPerFlush) + Math.Min(_unflushedBytes, 2 * journal.Bypass.BytesMin)) / 4, 0);
         if (unflushed.RecoveryPoint < Math.Min(bypassed.End, logEndOffset))
         {
             journal.Bypass.Add(log);
