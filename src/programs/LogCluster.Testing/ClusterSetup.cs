@@ -118,6 +118,8 @@ internal sealed class ClusterSetup
             settings.TryAdd(key, $"{value}");
         // The data of a test does not outlive the machine, so flushes would only slow it down.
         settings.TryAdd("log.flush.policy", "async");
+        // AdvanceClock steps the wall clock, and expects time to pass.
+        settings.TryAdd("logcluster.clock.trusted", "true");
         return NodeConfig.TryCreate(
             settings.Select(setting => new ConfigValue(
                 setting.Key,
@@ -153,8 +155,7 @@ internal sealed class ClusterSetup
             yield return ($"group.{protocol}.assignment.interval.ms", 0);
         }
 
-        // AdvanceClock steps the wall clock. A step of a week should not delete the records of topics that set no retention.
-        yield return ("logcluster.clock.trusted", "true");
+        // A clock step of a week should not delete the records of topics that set no retention.
         yield return ("log.retention.hours", -1);
         yield return ("log.initial.task.delay.ms", 0);
         yield return ("log.retention.check.interval.ms", 1_000);

@@ -190,7 +190,7 @@ public sealed class AmqpRestartTests
     [Fact]
     public void Unconfirmed_messages_between_declarations_share_more_batches_and_keep_their_order()
     {
-        var bodies = Enumerable.Range(0, 300).Select(number => $"{number}").ToList();
+        var bodies = Enumerable.Range(0, 2_000).Select(number => $"{number}").ToList();
         Assert.InRange(CountBatches(confirms: false), 1, CountBatches(confirms: true) * 0.85);
 
         int CountBatches(bool confirms)

@@ -52,8 +52,9 @@ public sealed class GatewayVersionTests
         Run(
             async (cluster, client) =>
             {
+                // Gateways serve the share state APIs locally, so neither of the two nodes may coordinate.
                 var shareState = Requests.CreateTopic(SystemTopic.ShareState.Name, partitions: -1);
-                (shareState.Topics[0].ReplicationFactor, shareState.Topics[0].Assignments) = (-1, [new() { BrokerIds = [Owner, 1, 3] }]);
+                (shareState.Topics[0].ReplicationFactor, shareState.Topics[0].Assignments) = (-1, [new() { BrokerIds = [3, Owner, 1] }]);
                 await client.CallAsync(shareState, Requests.CreateTopicsVersion);
                 await client.FindCoordinatorAsync("a");
                 await client.FindTransactionsAsync("a");

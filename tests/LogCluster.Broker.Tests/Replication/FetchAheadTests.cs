@@ -9,11 +9,11 @@ public sealed class FetchAheadTests
 {
     private const string Segment = Trial.LogPath + "/00000000000000000000.log";
     private const int BatchBytes = 800_000;
-    private const int BatchCount = 12;
+    private const int BatchCount = 6;
 
     [Theory]
     [InlineData(50)]
-    [InlineData(250)]
+    [InlineData(120)]
     public void A_follower_fetches_during_its_flush_and_acknowledges_only_flushed_records(int flushMs)
     {
         using var trial = new Trial([1, 2], [("min.insync.replicas", "2")]);

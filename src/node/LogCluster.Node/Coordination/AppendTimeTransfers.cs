@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Node.Coordination;
+using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
@@ -8,7 +8,7 @@ using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 
-namespace LogCluster.Node.Partitions;
+namespace LogCluster.Node.Coordination;
 
 /// <summary>
 /// Fetches the leader's <see cref="AppendTimes"/> for each replica that this broker opens, so that the records which it copies expire
