@@ -30,6 +30,11 @@ public sealed class JournalBypass(IDisk disk)
     /// <summary>The number of concurrent flushes, which the file system and the disk can combine.</summary>
     private const int ThreadsMax = 8;
 
+    /// <summary>
+    /// The flush latency from which logs are flushed concurrently. On a faster disk, the threads cost more than they save.
+    /// </summary>
+    private const double ConcurrentLatencyMsMin = 1;
+
     private readonly Lock _lock = new();
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;
@@ -38,6 +43,9 @@ public sealed class JournalBypass(IDisk disk)
     /// The estimated time that one more log adds to a round. It falls quickly after fast flushes, and rises slowly after slow ones.
     /// </summary>
     private double _flushMs = 0.3;
+
+    /// <summary>The duration of the fastest recent flushes, which a busy processor does not prolong.</summary>
+    private double _latencyMs = FlushMsMin;
 
     /// <summary>The size and the write time of the recent large frames. Until the first, they assume a common SSD.</summary>
     private (double Bytes, double Ms) _journaled = (400_000, 1);
@@ -95,7 +103,11 @@ public sealed class JournalBypass(IDisk disk)
             return true;
         var postponed = new ConcurrentQueue<IJournaledLog>();
         var startedAt = time.GetTimestamp();
-        disk.RunInParallel([.. logs.Select<IJournaledLog, Action>(log => () => Flush(log))], ThreadsMax);
+        // The disk writes the other logs while this thread waits for the first.
+        foreach (var log in logs.Skip(1))
+            log.StartWriteBack();
+        var threadCount = _latencyMs >= ConcurrentLatencyMsMin ? ThreadsMax : 1;
+        disk.RunInParallel([.. logs.Select<IJournaledLog, Action>(log => () => Flush(log))], threadCount);
         var flushMs = time.GetElapsedTime(startedAt).TotalMilliseconds / logs.Count;
         lock (_lock)
         {
@@ -107,9 +119,11 @@ public sealed class JournalBypass(IDisk disk)
 
         void Flush(IJournaledLog log)
         {
+            var flushStartedAt = time.GetTimestamp();
             var isDone = log.TryFlush();
+            var latencyMs = time.GetElapsedTime(flushStartedAt).TotalMilliseconds;
             lock (_lock)
-                _flushingCount--;
+                (_flushingCount, _latencyMs) = (_flushingCount - 1, Math.Clamp(latencyMs, FlushMsMin, _latencyMs * 1.02));
             if (isDone)
                 log.OnSynced();
             else
