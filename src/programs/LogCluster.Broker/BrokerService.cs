@@ -9,7 +9,6 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
-using LogCluster.Node.Partitions;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;

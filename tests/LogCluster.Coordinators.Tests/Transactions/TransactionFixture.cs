@@ -19,7 +19,8 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     public TransactionFixture(TransactionSettings? settings = null)
         : base(seed: 13)
     {
-        _settings = (settings ?? new TransactionSettings()) with { Rules = new RespondsAtOnce() };
+        settings ??= new TransactionSettings();
+        _settings = settings.Rules == TransactionRules.Default ? settings with { Rules = new RespondsAtOnce() } : settings;
         Begin();
     }
 

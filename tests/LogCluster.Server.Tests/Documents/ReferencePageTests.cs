@@ -57,6 +57,7 @@ public sealed class ReferencePageTests
         ("group", ["group.lag", "group.lag.records", "group.committed.offset", "group.active", "queue.accepted", "queue.oldest.age"]),
         ("group, reason, result", ["queue.dead"]),
         ("group, reason", ["queue.lost"]),
+        ("group", ["group.missed.records", "group.skipped.records"]),
         ("group, verdict", ["group.verdict"]),
         ("group, state", ["queue.records"]),
         ("exchange", ["exchange.lateness", "exchange.overdue"]),

@@ -302,7 +302,7 @@ public sealed class PositionScenario
 
         public bool HasEmptyPartition { get; set; }
 
-        /// <summary>Whether the group counts as a reader of the topic. Without any commit or empty partition, it may start anew.</summary>
+        /// <summary>Whether the group counts as a reader of the topic. Without any commit or empty partition, it may start over.</summary>
         public bool HasPosition => Commits.Count > 0 || HasEmptyPartition;
     }
 

@@ -15,7 +15,7 @@ internal sealed class TopicDescriptions
     private volatile Cache _cache = new(MetadataImage.Empty.Brokers);
 
     /// <summary>
-    /// Returns a description that concurrent responses share, so nobody may modify it. It lists its partitions only on the wire.
+    /// Returns a description that concurrent responses share, so callers must not modify it. It lists its partitions only on the wire.
     /// </summary>
     public MetadataResponseTopic GetEncoded(MetadataImage image, TopicImage topic, short version)
     {

@@ -40,7 +40,8 @@ public sealed class LogDirectory : IDisposable
         _shutdown = new CleanShutdown(disk, path, options.RecoveryThreads);
         _disk = new WatchedDisk(disk, _ => observer?.OnFailed(this), () => observer?.OnFull(this), _shutdown.BeforeChange);
         _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer) { HasBucket = options.HasBucket };
-        Journal = new LogJournal(_disk, path, options, _disk.Fail);
+        var journalBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(path) / 8);
+        Journal = new LogJournal(_disk, path, journalBytesMax, new Random(options.Random.Next()), options.Time, _disk.Fail);
         Futures = new FutureLogs(_logs, Journal);
         Replacements = new ReplacementLogs(_logs, Futures);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);

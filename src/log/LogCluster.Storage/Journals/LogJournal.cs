@@ -1,5 +1,3 @@
-using LogCluster.Storage.Directories;
-
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
@@ -56,16 +54,16 @@ public sealed class LogJournal : IDisposable
     private volatile bool _isClosed;
 
     /// <summary>Creates the journal of a log directory.</summary>
+    /// <param name="bytesMax">The journal size above which logs are flushed, so that files can be removed.</param>
     /// <param name="failed">
     /// Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.
     /// </param>
-    internal LogJournal(IDisk disk, string directory, LogDirectoryOptions options, Action<IOException> failed)
+    internal LogJournal(IDisk disk, string directory, long bytesMax, Random syncMarkers, TimeProvider time, Action<IOException> failed)
     {
         (_disk, _directory, _failed, _next) = (disk, directory, failed, new JournalFrame(1));
-        (_time, Bypass) = (options.Time, new JournalBypass(disk));
-        var fileBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(directory) / 8) / FilesMax;
+        (_time, Bypass) = (time, new JournalBypass(disk));
         Spares = new SpareFiles(disk, directory, _time);
-        _writer = new JournalWriter(disk, directory, fileBytesMax, Spares, new Random(options.Random.Next()), _time);
+        _writer = new JournalWriter(disk, directory, bytesMax / FilesMax, Spares, syncMarkers, _time);
     }
 
     /// <summary>

@@ -7,7 +7,7 @@ namespace LogCluster.Storage;
 /// Knows when a log's records were first appended, which retention requires besides their timestamps. Thread-safe.
 /// <para>
 /// A segment's modification time gives that time, until the segment is copied or rewritten. Each copy would then restart the retention
-/// period, and repeated copies would retain records forever. So whoever copies or rewrites a log first stores the source's times as
+/// period, and repeated copies would retain records forever. So code that copies or rewrites a log first stores the source's times as
 /// <em>bounds</em>, in the file <c>append-times</c>. A lost file extends retention by at most one period. A bound that is too early, as
 /// after an unclean election, leaves the decision to the record timestamps, as in Kafka.
 /// </para>
