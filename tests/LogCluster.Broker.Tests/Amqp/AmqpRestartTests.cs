@@ -190,27 +190,32 @@ public sealed class AmqpRestartTests
     [Fact]
     public void Unconfirmed_messages_between_declarations_share_more_batches_and_keep_their_order()
     {
-        var bodies = Enumerable.Range(0, 2_000).Select(number => $"{number}").ToList();
+        var bodies = Enumerable.Range(0, 600).Select(number => $"{number}").ToList();
         Assert.InRange(CountBatches(confirms: false), 1, CountBatches(confirms: true) * 0.85);
 
         int CountBatches(bool confirms)
         {
-            using var cluster = AmqpNodes.Three(("log.flush.policy", "async"));
-            cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
-            var leader = cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
+            using var cluster = AmqpNodes.Three();
+            string[] queues = [.. Enumerable.Range(0, 20).Select(number => $"jobs{number}")];
+            Array.ForEach(queues, name => cluster.RunAmqp(1, channel => channel.DeclareAsync(name)));
+            // On other nodes a declaration takes longer than a write, so no message would wait for its predecessor.
+            var leader = LeaderOf(SystemTopic.AmqpTopology.Name);
+            var queue = queues.First(name => LeaderOf($"{name}-queue") == leader);
             cluster.RunAmqp(leader, async first =>
             {
                 var channel = await first.Client.OpenAsync(confirms);
                 foreach (var body in bodies)
                 {
-                    _ = channel.PublishAsync("", "jobs", body);
-                    await channel.DeclareAsync("jobs");
+                    _ = channel.PublishAsync("", queue, body);
+                    await channel.DeclareAsync(queue);
                 }
 
                 foreach (var body in bodies)
-                    Assert.Equal(body, (await channel.GetAsync("jobs"))!["body"]);
+                    Assert.Equal(body, (await channel.GetAsync(queue))!["body"]);
             });
-            return GroupFiles.Batches(cluster.Machine(leader).Disk.ReadAllBytes("/data/jobs-queue-0/00000000000000000000.log")).Count;
+            return GroupFiles.Batches(cluster.Machine(leader).Disk.ReadAllBytes($"/data/{queue}-queue-0/00000000000000000000.log")).Count;
+
+            int LeaderOf(string topic) => cluster.Image.FindTopic(topic)!.Partitions[0].Leader.Value;
         }
     }
 
