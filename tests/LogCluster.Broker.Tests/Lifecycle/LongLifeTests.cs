@@ -22,6 +22,16 @@ public sealed class LongLifeTests
     /// </summary>
     private const string LazyQueue = "BoundedDisk._open";
 
+    /// <summary>The collections that have a size limit instead of a lifetime, and do not reach it within two days.</summary>
+    private static readonly (string Name, int Limit)[] Limited =
+    [
+        // The last thousand deleted topics, with two partitions each.
+        ("DeletedTopicImage.<Topics>k__BackingField", 1_000),
+        ("DeletedTopic.<EndOffsets>k__BackingField", 2_000),
+        // Nine journal files, with seven logs each.
+        ("JournalFile._ends", 63),
+    ];
+
     private static readonly TimeSpan Work = TimeSpan.FromSeconds(20);
 
     [Fact]
@@ -56,6 +66,8 @@ public sealed class LongLifeTests
         var late = LiveDays(broker, 24, 7, counts: true);
 
         early[LazyQueue] *= 2;
+        foreach (var (name, limit) in Limited)
+            early[name] = limit;
         Assert.InRange(early.Count, 50, int.MaxValue);
         var grown = late.Where(collection => collection.Value > early.GetValueOrDefault(collection.Key) + SlackEntries)
             .Select(collection => $"{collection.Key}: from {early.GetValueOrDefault(collection.Key)} to {collection.Value}")
