@@ -9,6 +9,7 @@ using LogCluster.Protocol;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Settings;
 using LogCluster.Security.Tls;
+using TlsContext = LogCluster.Security.Tls.TlsContext;
 
 namespace LogCluster.Fuzz;
 

@@ -19,7 +19,7 @@ public sealed class LineFormatterTests
     [Fact]
     public void Json_has_a_field_for_each_value()
     {
-        var json = JsonDocument.Parse(Format("json")).RootElement;
+        var json = JsonElement.Parse(Format("json"));
         Assert.Equal(
             ["Time", "Level", "Area", "EventId", "Event", "Message", "Broker", "Duration", "PartitionCount", "Partitions"],
             json.EnumerateObject().Select(field => field.Name)

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using LogCluster.Core.Waiting;
 
 namespace LogCluster.LoadGenerator.Queues;
 
@@ -41,12 +42,12 @@ internal sealed class Drain(int workers, int backlog)
     /// <summary>Measures until the backlog is empty, or the time is over.</summary>
     public async Task<DrainFigures> MeasureAsync(Func<double> cpuSeconds)
     {
-        await Task.WhenAny(_joined.Task, Task.Delay(JoinTimeMax));
+        await _joined.Task.CompletesWithinAsync(JoinTimeMax, TimeProvider.System);
         var (present, before, clock) = (Volatile.Read(ref _present), cpuSeconds(), Stopwatch.StartNew());
         _started.SetResult();
         if (present < workers)
             throw new TimeoutException($"Only {present} of {workers} workers got a record.");
-        await Task.WhenAny(_drained.Task, Task.Delay(LongestRunMs));
+        await _drained.Task.CompletesWithinAsync(TimeSpan.FromMilliseconds(LongestRunMs), TimeProvider.System);
         return new(Volatile.Read(ref _acknowledged), clock.Elapsed.TotalSeconds, cpuSeconds() - before);
     }
 }

@@ -9,7 +9,7 @@ namespace LogCluster.Networking;
 internal sealed class ConnectionSlots
 {
     private readonly HashSet<Connection> _ordinary = [];
-    private readonly Dictionary<string, int> _ordinaryByHost = [];
+    private readonly Dictionary<string, int> _ordinaryByHost = [with(StringComparer.Ordinal)];
     private readonly HashSet<Connection> _reserved = [];
 
     /// <summary>

@@ -226,19 +226,9 @@ internal sealed class BrokerService : IDisposable
     }
 
     /// <summary>Forwards the last requests of kafkajs producers, which may not retry them; see <see cref="ProduceForwarder"/>.</summary>
-    private async Task DrainProducersAsync()
-    {
-        var drained = new AsyncSignal(_runtime.Time);
-        _ = DrainAsync();
-        // A client that does not close its connection must not delay the shutdown further.
-        await drained.DelayAsync(DrainMax);
-
-        async Task DrainAsync()
-        {
-            await _server.DrainAsync(connection => connection.ProtocolState is ForwardingLane);
-            drained.Close();
-        }
-    }
+    /// <remarks>A client that does not close its connection delays the shutdown only briefly.</remarks>
+    private Task<bool> DrainProducersAsync() =>
+        _server.DrainAsync(connection => connection.ProtocolState is ForwardingLane).CompletesWithinAsync(DrainMax, _runtime.Time);
 
     /// <summary>
     /// Closes the connections immediately, and waits for running requests to finish. Returns this broker's last registered epoch; -1 if it

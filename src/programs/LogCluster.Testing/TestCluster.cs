@@ -166,7 +166,7 @@ public sealed class TestCluster : IAsyncDisposable
     )
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
-        return _waits.ForNewTopicAsync(name, partitions, config ?? [], cancellationToken);
+        return _waits.ForNewTopicAsync(name, partitions, config ?? [with(StringComparer.Ordinal)], cancellationToken);
     }
 
     /// <summary>

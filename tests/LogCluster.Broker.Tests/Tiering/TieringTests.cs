@@ -185,7 +185,7 @@ public sealed class TieringTests
                 var request = new DeleteRecordsRequest { TimeoutMs = 5_000 };
                 request.Topics.Add(new() { Name = Name, Partitions = [new() { Offset = start }] });
                 await connection.CallAsync(request, version: 2);
-                var expected = Array.IndexOf(times, times[start..].Max());
+                var expected = Array.IndexOf(times, times.Skip(start).Max());
                 Assert.Equal((ErrorCode.None, expected), await cluster.ListAsync(OffsetQuery.MaxTimestamp));
             }
         });

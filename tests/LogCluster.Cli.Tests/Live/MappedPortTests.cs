@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using LogCluster.Cli.Tests.Support;
 
 namespace LogCluster.Cli.Tests.Live;

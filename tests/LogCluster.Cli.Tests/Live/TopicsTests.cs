@@ -46,7 +46,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         );
         Assert.Equal(3, csv.Length);
         var json = (await Logctl.RunAsync($"topics describe {name} -o json")).Succeeded();
-        Assert.Equal(2, System.Text.Json.JsonDocument.Parse(json.Output).RootElement.GetArrayLength());
+        Assert.Equal(2, System.Text.Json.JsonElement.Parse(json.Output).GetArrayLength());
         var table = (await Logctl.RunAsync($"topics describe {name}")).Succeeded().Lines;
         Assert.StartsWith("TOPIC", table[0], StringComparison.Ordinal);
         Assert.Equal(3, table.Length);

@@ -41,7 +41,7 @@ public sealed class GoldenDirectories : IDisposable
             File.Exists(plain) ? File.OpenRead(plain) : new GZipStream(File.OpenRead($"{plain}.gz"), CompressionMode.Decompress)
         );
         while (reader.ReadLine() is { } line)
-            yield return JsonDocument.Parse(line).RootElement;
+            yield return JsonElement.Parse(line);
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);

@@ -158,7 +158,7 @@ internal sealed record CommandResult(string Typed, int ExitCode, string Output, 
     public string[] Lines => Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>The objects of <c>--output jsonl</c>.</summary>
-    public JsonElement[] Objects => [.. Lines.Select(line => JsonDocument.Parse(line).RootElement)];
+    public JsonElement[] Objects => [.. Lines.Select(line => JsonElement.Parse(line))];
 
     public override string ToString() => $"{Typed}: exit code {ExitCode}\n{Errors}\n{Output}";
 

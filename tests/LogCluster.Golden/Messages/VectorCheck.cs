@@ -128,7 +128,7 @@ public sealed record MessageVector(string Schema, string Kind, short Version, st
 
     private static MessageVector Parse(string text)
     {
-        var line = JsonDocument.Parse(text).RootElement;
+        var line = JsonElement.Parse(text);
         return new MessageVector(
             line.GetProperty("schema").GetString()!,
             line.GetProperty("kind").GetString()!,

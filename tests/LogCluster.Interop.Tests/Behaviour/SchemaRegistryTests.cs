@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using Avro.Generic;
 using Confluent.Kafka;
 using Confluent.SchemaRegistry;

@@ -17,9 +17,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         var release = await kubernetes.ReleaseAsync();
         for (var id = 0; id < 3; id++)
             Assert.True(Release.IsReady(await release.PodAsync(id)));
-        var racks = JsonDocument
+        var racks = JsonElement
             .Parse(await release.LogctlAsync("cluster", "describe", "-o", "json"))
-            .RootElement.EnumerateArray()
+            .EnumerateArray()
             .Select(node => node.GetProperty("rack").GetString());
         Assert.Equal(["a", "b", "c"], racks.Order());
     }
@@ -128,9 +128,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
             Assert.Equal(sent, await Kcat("-C", "-t", "orders", "-p", $"{partition}", "-o", "-1", "-e", "-q").OutputAsync());
         }
 
-        return JsonDocument
+        return JsonElement
             .Parse(await Kcat("-L", "-J").OutputAsync())
-            .RootElement.GetProperty("brokers")
+            .GetProperty("brokers")
             .EnumerateArray()
             .OrderBy(broker => broker.GetProperty("id").GetInt32())
             .Select(broker => broker.GetProperty("name").GetString()!);
@@ -211,10 +211,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         Assert.Equal("700Mi", container.GetProperty("resources").GetProperty("limits").GetProperty("memory").GetString());
         // Through the new listener, with the new default.
         await Release.KubectlAsync("exec", "rolled-0", "--", "logctl", "--bootstrap", "rolled:9095", "topics", "create", "six");
-        Assert.Equal(
-            6,
-            JsonDocument.Parse(await release.LogctlAsync("topics", "describe", "six", "-o", "json")).RootElement.GetArrayLength()
-        );
+        Assert.Equal(6, JsonElement.Parse(await release.LogctlAsync("topics", "describe", "six", "-o", "json")).GetArrayLength());
     }
 
     /// <summary>Both tags have the same programs. A first start has no order, because no node is ready before a majority runs.</summary>
@@ -387,9 +384,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         await release.UpgradeAsync("--set", "replicas=3", "--set", "config.num\\.partitions=6");
         await VotersAsync(release, 0, 1, 2);
         await release.HealthyAsync();
-        var replicas = JsonDocument
+        var replicas = JsonElement
             .Parse(await release.LogctlAsync("topics", "describe", "spread", "-o", "json"))
-            .RootElement.EnumerateArray()
+            .EnumerateArray()
             .SelectMany(partition => partition.GetProperty("replicas").EnumerateArray().Select(replica => replica.GetInt32()));
         Assert.Equal([0, 1, 2], replicas.Distinct().Order());
         await load.VerifyAsync();

@@ -73,8 +73,7 @@ internal sealed class Release : IAsyncDisposable
     /// <summary>Completes when nothing is wrong in the cluster.</summary>
     public Task HealthyAsync() => LogctlAsync("health", "--wait", "100s");
 
-    public async Task<JsonElement> PodAsync(int id) =>
-        JsonDocument.Parse(await KubectlAsync("get", "pod", $"{_name}-{id}", "-o", "json")).RootElement;
+    public async Task<JsonElement> PodAsync(int id) => JsonElement.Parse(await KubectlAsync("get", "pod", $"{_name}-{id}", "-o", "json"));
 
     public static bool IsReady(JsonElement pod) =>
         pod.GetProperty("status")

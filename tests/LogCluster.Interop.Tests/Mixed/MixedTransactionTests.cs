@@ -71,6 +71,6 @@ public sealed class MixedTransactionTests
     private static async Task<List<JsonElement>> RowsAsync(MixedCluster cluster, string command)
     {
         var lines = await QuorumText.Logctl(cluster.Bootstrap, "txn", command, "-o", "jsonl").OutputAsync();
-        return [.. lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonDocument.Parse(line).RootElement)];
+        return [.. lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonElement.Parse(line))];
     }
 }

@@ -1,6 +1,7 @@
 using System.Text;
 using LogCluster.Amqp.Wire;
 using LogCluster.AmqpComparison.Wire;
+using LogCluster.Core.Waiting;
 
 namespace LogCluster.Simulation.Amqp;
 
@@ -99,7 +100,7 @@ internal sealed class AmqpChannel(AmqpClient client, int number)
     public async Task<Method?> NextAsync(TimeSpan timeout)
     {
         if (Pushes.Count == 0 && End is null)
-            await Task.WhenAny((_pushed = new()).Task, Task.Delay(timeout, client.Time));
+            await (_pushed = new()).Task.CompletesWithinAsync(timeout, client.Time);
         return Pushes.TryDequeue(out var push) || End is null ? push : throw End;
     }
 

@@ -75,7 +75,8 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public string Existing(string host) => HasHost(host) ? host : throw new AmqpException(ReplyCode.NotFound, "vhost_not_found");
 
-    public HashSet<string> Scope(string? host) => host is null ? [.. Node.Config.AmqpVirtualHosts] : [Existing(host)];
+    public HashSet<string> Scope(string? host) =>
+        host is null ? [with(StringComparer.Ordinal), .. Node.Config.AmqpVirtualHosts] : [with(StringComparer.Ordinal), Existing(host)];
 
     /// <summary>Lists the visible virtual hosts. A tenant sees only virtual hosts that contain an object visible to that tenant.</summary>
     public List<string> Hosts(string? host) =>

@@ -149,7 +149,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         lock (_lock)
         {
             if (_limitedHosts.Policies != (_state, _state.PolicyChanges))
-                _limitedHosts = ((_state, _state.PolicyChanges), [.. _state.LimitedHosts]);
+                _limitedHosts = ((_state, _state.PolicyChanges), [with(StringComparer.Ordinal), .. _state.LimitedHosts]);
             return _limitedHosts.Names.Contains(virtualHost);
         }
     }

@@ -134,7 +134,9 @@ internal sealed class ClientAdminHandler(
             ["topic"] = Names.WireTopic(subscription.Topic),
             ["expressionType"] = subscription.Type,
             ["subString"] = subscription.Expression,
-            ["tagsSet"] = (subscription.Type == MessageFilter.TagType ? MessageFilter.TagsOf(subscription.Expression) : []).ToJson(),
+            ["tagsSet"] = (
+                subscription.Type == MessageFilter.TagType ? MessageFilter.TagsOf(subscription.Expression) : [with(StringComparer.Ordinal)]
+            ).ToJson(),
         };
 
     private async Task<List<RocketMqGroup.Client>> MembersOfAsync(Request request, string group)

@@ -47,8 +47,9 @@ internal sealed class MessageFilter
 
     /// <summary>Returns the tags of a tag expression; none if it matches every message.</summary>
     public static HashSet<string> TagsOf(string expression) =>
-        expression.Trim() is "" or "*" ? []
-        : expression.Split("||", StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) is [_, ..] tags ? [.. tags]
+        expression.Trim() is "" or "*" ? [with(StringComparer.Ordinal)]
+        : expression.Split("||", StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) is [_, ..] tags
+            ? [with(StringComparer.Ordinal), .. tags]
         : throw new FormatException("it names no tag");
 
     private static Func<Message, bool> ByTags(HashSet<string> tags) =>

@@ -27,7 +27,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     private const long DeletedCopyMs = TimeSpan.MillisecondsPerDay;
 
     /// <summary>The monotonic time since which each topic has been behind in every round.</summary>
-    private Dictionary<string, long> _failingSinceMs = [];
+    private Dictionary<string, long> _failingSinceMs = [with(StringComparer.Ordinal)];
 
     /// <summary>The duration of the last snapshot.</summary>
     private long _snapshotMs;
@@ -43,7 +43,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     /// <summary>Runs a round. Returns null if it has stored a point with all topics, and otherwise a topic's problem.</summary>
     public async Task<string?> RunAsync(TakeSyncPointRequest request)
     {
-        (var failingSinceMs, _failingSinceMs, DueMs) = (_failingSinceMs, [], node.MonotonicMs + IntervalMs);
+        (var failingSinceMs, _failingSinceMs, DueMs) = (_failingSinceMs, [with(StringComparer.Ordinal)], node.MonotonicMs + IntervalMs);
         var before = await Assessment.TakeAsync(node, State, store);
         var (timeMs, startMs) = (node.Time.WallClockMs(), node.MonotonicMs);
         var point = new IndexedPoint(await source.TakePointAsync(request, before.Stored?.Sync));

@@ -40,4 +40,14 @@ public static class ConcurrentTasks
             }
         }
     }
+
+    /// <summary>
+    /// Waits until a task ends or the timeout expires, and returns whether the task has ended. Never throws its exception.
+    /// </summary>
+    public static async Task<bool> CompletesWithinAsync(this Task task, TimeSpan timeout, TimeProvider time)
+    {
+        var expired = new TaskCompletionSource();
+        using (time.CreateTimer(_ => expired.TrySetResult(), null, timeout, Timeout.InfiniteTimeSpan))
+            return await Task.WhenAny(task, expired.Task) == task;
+    }
 }

@@ -23,7 +23,7 @@ public sealed partial record NodeConfig
 
     private NodeConfig(SortedDictionary<string, ConfigValue> given) => _given = given;
 
-    public static NodeConfig Defaults { get; } = new([]);
+    public static NodeConfig Defaults { get; } = new([with(StringComparer.Ordinal)]);
 
     private ImmutableSortedDictionary<string, string> Own { get; init; } = TopicConfigs.NoOverrides;
 

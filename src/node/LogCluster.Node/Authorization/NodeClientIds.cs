@@ -8,6 +8,7 @@ public static class NodeClientIds
 {
     private static readonly HashSet<string> Prefixes =
     [
+        with(StringComparer.Ordinal),
         "broker-",
         "raft-client-",
         "discovery-",

@@ -48,7 +48,8 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
     /// <param name="isVisible">Selects the topics that the caller may see. The status is based only on these topics.</param>
     public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withStatuses, Func<string, bool> isVisible)
     {
-        var statuses = withStatuses && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
+        var statuses =
+            withStatuses && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [with(StringComparer.Ordinal)];
         return await groupIds.Select(groupId => NotesOfAsync(groupId, statuses.GetValueOrDefault(groupId), isVisible)).InOrderAsync();
     }
 

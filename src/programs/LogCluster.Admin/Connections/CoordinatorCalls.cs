@@ -1,3 +1,4 @@
+using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Connections;
@@ -91,7 +92,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
                 return (error, default);
             var response = call(await cluster.ConnectAsync(node));
             // What changes its state is committed by all in-sync replicas, and only a controller can remove a missing one from the ISR.
-            while (await Task.WhenAny(response, Task.Delay(StorageTimeout, cluster.Time)) != response)
+            while (!await response.CompletesWithinAsync(StorageTimeout, cluster.Time))
             {
                 if (!await cluster.HasControllerAsync() && await FindLostAsync(kind, name) is { } lost)
                     throw NoCoordinator(kind, name, lost, hasController: false);
@@ -192,17 +193,17 @@ public sealed class CoordinatorCalls(Cluster cluster)
         try
         {
             var response = call(await cluster.ConnectAsync(node));
-            while (await Task.WhenAny(response, Task.Delay(StorageTimeout, cluster.Time)) != response)
+            while (!await response.CompletesWithinAsync(StorageTimeout, cluster.Time))
             {
                 if (!await cluster.HasControllerAsync())
-                    return [];
+                    return [with(StringComparer.Ordinal)];
             }
 
             return await response;
         }
         catch (IOException)
         {
-            return [];
+            return [with(StringComparer.Ordinal)];
         }
     }
 }

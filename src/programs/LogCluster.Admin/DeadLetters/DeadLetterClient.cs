@@ -168,7 +168,7 @@ public sealed record DeadLetterQuery(
     internal async Task<IAsyncEnumerable<DeadLetter>> SelectAsync(AdminClient admin, IAsyncEnumerable<ConsumedRecord> records)
     {
         var isOfQueue = await IsOfQueueAsync(admin);
-        var origins = isOfQueue ? await FindOriginsAsync(new(admin.Cluster)) : [];
+        var origins = isOfQueue ? await FindOriginsAsync(new(admin.Cluster)) : [with(StringComparer.Ordinal)];
         var letters = records.Select(record => DeadLetter.Of(record).WithHistory(origins)).Where(Filter.Matches);
         if ((Queue ?? (IsFromStart && isOfQueue ? Topic : null)) is not { } group)
             return letters;

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -119,7 +120,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
             }
 
             var sending = leader.SendAsync(Request(batch), VersionMax);
-            while (settings.Acks != 1 && await Task.WhenAny(sending, Task.Delay(AcknowledgementTimeout, cluster.Time)) != sending)
+            while (settings.Acks != 1 && !await sending.CompletesWithinAsync(AcknowledgementTimeout, cluster.Time))
             {
                 if (await LacksReplicaForGoodAsync())
                     return ErrorCode.RequestTimedOut;

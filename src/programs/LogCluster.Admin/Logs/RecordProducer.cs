@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Records.Compression;
@@ -142,7 +143,7 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
                     }
                 )
             );
-            if (await Task.WhenAny(request, Task.Delay(DefaultTimeout, cluster.Time)) != request)
+            if (!await request.CompletesWithinAsync(DefaultTimeout, cluster.Time))
                 await RequireControllerAsync(cluster);
             using var response = await request;
             if (response.Body.ErrorCode.IsRetriable() && !delay.IsOver)

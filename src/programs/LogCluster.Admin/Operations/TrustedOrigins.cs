@@ -41,10 +41,14 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
         return await MayBeOfAmqpAsync(admin, query.Topic)
             ? new(
                 query.Topic,
-                [.. ofExchanges, .. await new ManagementClient(admin.Cluster).DeadLetterOriginsAsync(query.Topic)],
+                [
+                    with(StringComparer.Ordinal),
+                    .. ofExchanges,
+                    .. await new ManagementClient(admin.Cluster).DeadLetterOriginsAsync(query.Topic),
+                ],
                 trustsName: false
             )
-            : new(query.Topic, [.. ofExchanges], trustsName: true);
+            : new(query.Topic, [with(StringComparer.Ordinal), .. ofExchanges], trustsName: true);
     }
 
     /// <summary>Verifies that an origin is trusted, and otherwise throws <see cref="AdminException"/>.</summary>

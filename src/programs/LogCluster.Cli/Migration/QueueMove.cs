@@ -114,14 +114,16 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         {
             _hasWarned = true;
             await Console.Error.WriteLineAsync(
-                SafeText.Escape($"The queue {queue.Name} contains AMQP 1.0 messages. They lose properties such as subject and to.")
+                SafeText.Escape($"The queue {queue.Name} contains AMQP 1.0 messages. They lose properties such as subject and to."),
+                stop
             );
         }
 
         var refused = await TryForwardAsync(batch);
         if (refused.Count > 0)
             await Console.Error.WriteLineAsync(
-                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} rejects messages. It may be full.")
+                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} rejects messages. It may be full."),
+                stop
             );
         foreach (var message in refused)
         {

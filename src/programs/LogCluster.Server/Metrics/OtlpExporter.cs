@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
 using Microsoft.Extensions.Logging;
@@ -158,7 +159,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
             await _running;
             _provider.Dispose();
         });
-        await Task.WhenAny(closed, Task.Delay(LastExportMax));
+        await closed.CompletesWithinAsync(LastExportMax, TimeProvider.System);
     }
 
     [LoggerMessage(

@@ -33,7 +33,7 @@ internal static class TopicApi
                 one => Units.ParseSetting(one.Key, one.Value ?? ""),
                 StringComparer.Ordinal
             );
-            await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, config ?? []);
+            await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, config ?? [with(StringComparer.Ordinal)]);
             return $"Created {body.Name}.";
         });
 

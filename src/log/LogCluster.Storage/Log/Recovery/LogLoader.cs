@@ -100,7 +100,7 @@ internal sealed class LogLoader
         }
 
         var localStartOffset = logStartOffset;
-        if (_options.MayBeTiered && _files.LogOffsets.Any())
+        if (_options.MayBeTiered && _files.LogOffsets.Count > 0)
             logStartOffset = FindTieredStart(localStartOffset);
         if (_epochsLost && logEndOffset > segments[0].BaseOffset)
             RebuildEpochs(segments);

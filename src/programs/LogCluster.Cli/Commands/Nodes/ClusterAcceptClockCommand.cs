@@ -1,5 +1,4 @@
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Wording;
 
 namespace LogCluster.Cli.Commands.Nodes;
 

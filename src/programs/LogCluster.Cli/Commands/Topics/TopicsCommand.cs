@@ -253,7 +253,7 @@ internal sealed class PartitionFilter
         var needsMinima = context.Get(UnderMinInSync) || context.Get(AtMinInSync);
         var minima = needsMinima
             ? await context.Admin.Configs.MinInSyncAsync(places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal))
-            : [];
+            : [with(StringComparer.Ordinal)];
         return places.FindAll(place =>
         {
             var inSync = place.Info.InSyncWithout(silent);
