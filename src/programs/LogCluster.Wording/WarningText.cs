@@ -30,6 +30,7 @@ public static class WarningText
                 "Records that exist only on the missing brokers are lost permanently. If possible, start those brokers instead.",
             PlanWarning.GroupCreated w =>
                 $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
+            PlanWarning.PositionMoves { PassesNoRecord: true } => "The group's offsets change, but it skips or repeats no record.",
             PlanWarning.PositionMoves(0, 0) => "The group's offsets do not change.",
             PlanWarning.PositionMoves(_, 0) w => $"The group skips {Skipped(w)}.",
             PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Plural.Of(repeated, "record")} again.",

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Operations;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.RocketMq;
@@ -5,6 +6,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Protocol;
 using LogCluster.RocketMq.Wire;
+using LogCluster.Rules;
 using LogCluster.Simulation.RocketMq;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -25,7 +27,45 @@ public sealed class PromotedStateTests
                 await west.FillAsync(20, 30);
 
                 Assert.Equal(ValuesOf(20, 30), await west.ReadAsync(offset: 15));
-                Assert.Equal(5, (await east.FollowAsync(west)).Topics.Single().DiscardedOffsets);
+                var failback = (await east.FollowAsync(west)).Topics.Single();
+                Assert.Equal((5, 10), (failback.DiscardedOffsets, failback.LagOffsets));
+            }
+        );
+
+    [Fact]
+    public void A_shift_and_its_preview_count_records_across_the_gap_of_a_failover() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await east.CreatePlainAsync();
+                await east.FillAsync(0, 10);
+                await west.FollowAsync(east);
+                await west.PromoteAsync(StandbyCommand.Failover);
+                await west.FillAsync(20, 25);
+                using var connection = await west.ConnectAsync(1);
+                await connection.FindCoordinatorAsync("g");
+                using var admin = west.OpenAdmin(1);
+                const long First = 10 + OffsetGaps.Default;
+                (long From, long By, long To, long Count)[] shifts =
+                [
+                    (First + 5, -10, 5, 10),
+                    (First + 5, -5, First, 5),
+                    (First + 5, long.MinValue, 0, 15),
+                    (8, 4, First + 2, 4),
+                    (8, 2, 10, 2),
+                    (8, 100, First + 5, 7),
+                    (8, long.MaxValue, First + 5, 7),
+                    (500, -1, 9, 1),
+                    (500, 1, First + 1, 1),
+                    (500, 0, 500, 0),
+                ];
+                foreach (var (from, by, to, count) in shifts)
+                {
+                    await connection.CommitAsync("g", Name, (0, from));
+                    var plan = await new OffsetReset(admin, "g").PlanShiftAsync([], by);
+                    Assert.Equal(to, plan.Moves.Single().To);
+                    Assert.Equal(by > 0 ? new(count, 0) : new PlanWarning.PositionMoves(0, count), plan.Warnings.Single());
+                }
             }
         );
 

@@ -106,6 +106,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             report.Topics.Add(StartCommand.Describe(plans[^1], point, report));
         }
 
+        await CopyEstimate.AddAsync(report, plans, point, client);
         foreach (var plan in request.Execute ? plans : [])
             await new TopicChanges(node, state, assessment.Image).MoveAsync(
                 plan.Topic.Name,

@@ -31,7 +31,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     public static StandbyReport.StandbyTopic Describe(RejoinPlan plan, IndexedPoint point, StandbyReport report)
     {
         var isFull = plan.FullCopyReason is not null;
-        var described = Describe(point.Find(plan.Topic.Name) ?? new() { Name = plan.Topic.Name }, point, isFull ? [] : plan.CommonOffsets);
+        var described = Describe(plan.Topic.Name, point);
         described.CommonOffsets = isFull ? 0 : plan.Logs.Sum(log => plan.CommonOffsets[log.Partition] - log.StartOffset);
         (described.DiscardedOffsets, described.Problem) = (plan.DiscardedCount, plan.FullCopyReason ?? "");
         if (plan is { SavesRecords: true, DiscardedCount: > 0 } && !report.Notes.Contains(SavedNote))
@@ -83,20 +83,13 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         return _report;
     }
 
-    private static StandbyReport.StandbyTopic Describe(SavedTopic topic, IndexedPoint point, List<long> presentOffsets)
-    {
-        var missing = topic.Partitions.ConvertAll(saved =>
-            Math.Max(0, saved.EndOffset - Math.Max(saved.StartOffset, presentOffsets.ElementAtOrDefault(saved.Index)))
-        );
-        return new()
+    private static StandbyReport.StandbyTopic Describe(string topic, IndexedPoint point) =>
+        new()
         {
-            Name = topic.Name,
-            IsOfQueue = point.IsOfQueue(topic.Name),
+            Name = topic,
+            IsOfQueue = point.IsOfQueue(topic),
             Status = CopyStatus.Copying,
-            LagOffsets = missing.Sum(),
-            RemainingBytes = missing.Zip(topic.Partitions, Readiness.SizeOf).Sum(),
         };
-    }
 
     private void ApplyOptions()
     {
@@ -209,11 +202,14 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     private async Task PlanAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
     {
         var planner = new RejoinPlanner(node, source.Client, point);
+        var plans = new List<RejoinPlan>();
         foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
-            _report.Topics.AddRange((await some.Select(planner.PlanAsync).InOrderAsync()).Select(plan => Describe(plan, point, _report)));
+            plans.AddRange(await some.Select(planner.PlanAsync).InOrderAsync());
+        _report.Topics.AddRange(plans.Select(plan => Describe(plan, point, _report)));
         _report.Topics.AddRange(
-            point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic, point, []))
+            point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic.Name, point))
         );
+        await CopyEstimate.AddAsync(_report, plans, point, source.Client);
         if (
             state.Role != StandbyRole.None
             && node.SelectedBy(state).Select(topic => topic.Name).Where(name => !Next.Selects(name)).ToList() is [_, ..] dropped

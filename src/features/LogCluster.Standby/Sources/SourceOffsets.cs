@@ -1,4 +1,5 @@
 using LogCluster.Networking;
+using LogCluster.Replication.InSync;
 
 namespace LogCluster.Standby.Sources;
 
@@ -22,23 +23,52 @@ internal static class SourceOffsets
     public static Task<List<SourceOffset>> FindOffsetsAsync(
         this SourceClient source,
         List<(SourcePartition Partition, long Value)> queries
+    ) => ListOffsetsAsync(source, queries, (_, timestamp) => new() { Timestamp = timestamp }, one => one.Offset);
+
+    /// <summary>
+    /// Counts the records from each query's offset up to an end offset, without offset gaps. The result's offset is an upper bound of the
+    /// count, or -1 from Apache Kafka and older releases.
+    /// </summary>
+    public static Task<List<SourceOffset>> CountRecordsAsync(
+        this SourceClient source,
+        List<(SourcePartition Partition, long Value)> queries,
+        Func<SourcePartition, long> endOf
+    ) =>
+        ListOffsetsAsync(
+            source,
+            queries,
+            (partition, offset) =>
+                new()
+                {
+                    Timestamp = OffsetQuery.Earliest,
+                    FromOffset = offset,
+                    UpToOffset = endOf(partition),
+                },
+            one => one.RecordCount
+        );
+
+    private static Task<List<SourceOffset>> ListOffsetsAsync(
+        SourceClient source,
+        List<(SourcePartition Partition, long Value)> queries,
+        Func<SourcePartition, long, ListOffsetsRequest.ListOffsetsPartition> create,
+        Func<ListOffsetsResponse.ListOffsetsPartitionResponse, long> read
     ) => AskLeadersAsync(queries, async (leader, topics) =>
         {
             var request = new ListOffsetsRequest { ReplicaId = NodeId.None.Value };
             foreach (var topic in topics)
             {
-                var partitions = topic.Select(one => new ListOffsetsRequest.ListOffsetsPartition
+                var partitions = topic.Select(one =>
                 {
-                    PartitionIndex = one.Partition.Id.Partition,
-                    CurrentLeaderEpoch = one.Partition.Epoch,
-                    Timestamp = one.Value,
+                    var query = create(one.Partition, one.Value);
+                    (query.PartitionIndex, query.CurrentLeaderEpoch) = (one.Partition.Id.Partition, one.Partition.Epoch);
+                    return query;
                 });
                 request.Topics.Add(new() { Name = topic.Key, Partitions = [.. partitions] });
             }
 
             return from topic in (await source.CallAsync(leader, request, version: 7)).Topics
                 from one in topic.Partitions
-                select (new TopicPartition(topic.Name, one.PartitionIndex), ResultOf(one.ErrorCode, one.Offset, one.LeaderEpoch));
+                select (new TopicPartition(topic.Name, one.PartitionIndex), ResultOf(one.ErrorCode, read(one), one.LeaderEpoch));
         });
 
     /// <summary>Sends OffsetForLeaderEpoch (KIP-320). Each query has a leader epoch.</summary>

@@ -1,6 +1,7 @@
 using System.Text;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
@@ -41,9 +42,16 @@ public sealed class OffsetReset(AdminClient admin, string group)
         if (partitions.FirstOrDefault(id => !committed.ContainsKey(id)) is { Topic: not null } missing)
             throw new AdminException($"The group has no committed offset for {missing} that could be shifted.");
         var logs = await admin.Records.OpenAsync(partitions, isCommittedOnly: false);
-        var moves = partitions.Select(id =>
-            OffsetMove.Between(committed, id, Math.Clamp(committed[id].Offset + by, logs.Positions[id], logs.Ends[id]))
+        var from = partitions.ToDictionary(id => id, id => Math.Clamp(committed[id].Offset, logs.Positions[id], logs.Ends[id]));
+        var shifted = await (
+            by < 0
+                ? LastRecords.FindAsync(
+                    admin.Cluster,
+                    from.Select(one => new LastRecords(one.Key, logs.Positions[one.Key], one.Value, -Math.Max(by, -one.Value)))
+                )
+                : NextRecords.FindAsync(admin.Cluster, from.ToDictionary(one => one.Key, one => (one.Value, logs.Ends[one.Key])), by)
         );
+        var moves = partitions.Select(id => OffsetMove.Between(committed, id, shifted[id]));
         return await OffsetPlan.OfAsync(admin, group, moves) with { IsRelative = true };
     }
 
@@ -138,7 +146,18 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
             return [.. QueueForecast.Of(moves, queues, logs.Ends)];
         }
 
-        var distances = moves.ConvertAll(move => move.To!.Value - move.From!.Value);
-        return [new PlanWarning.PositionMoves(distances.Sum(by => Math.Max(0, by)), distances.Sum(by => Math.Max(0, -by)))];
+        var ranges = moves.ToDictionary(
+            move => move.Partition,
+            move => (Math.Min(move.From!.Value, move.To!.Value), Math.Max(move.From.Value, move.To.Value))
+        );
+        var counts = await new OffsetClient(admin.Cluster).CountAsync(ranges);
+        var isForward = moves.ToLookup(move => move.To > move.From, move => counts[move.Partition]);
+        return
+        [
+            new PlanWarning.PositionMoves(isForward[true].Sum(), isForward[false].Sum())
+            {
+                PassesNoRecord = counts.Values.Sum() == 0 && moves.Exists(move => move.To != move.From),
+            },
+        ];
     }
 }

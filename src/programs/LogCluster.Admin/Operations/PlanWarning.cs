@@ -32,6 +32,9 @@ public abstract record PlanWarning
         /// Whether the skipped count is only an upper bound, because the queue does not report which records it has already acknowledged.
         /// </summary>
         public bool MaySkipFewer { get; init; }
+
+        /// <summary>Whether the offsets change, but only across offset gaps or transaction markers.</summary>
+        public bool PassesNoRecord { get; init; }
     }
 
     /// <summary>The reset discards a share group's acknowledgements, so up to <c>CountMax</c> records are redelivered.</summary>

@@ -66,6 +66,59 @@ public sealed class OffsetClient(Cluster cluster)
     }
 
     /// <summary>
+    /// Counts the records in an offset range of each partition, without offset gaps, transaction markers and aborted records. The result
+    /// is an upper bound. Each offset counts as a record if the leader is unavailable, or runs Apache Kafka or an older release.
+    /// </summary>
+    internal async Task<Dictionary<TopicPartition, long>> CountAsync(Dictionary<TopicPartition, (long From, long To)> ranges)
+    {
+        var counts = ranges.ToDictionary(range => range.Key, range => range.Value.To - range.Value.From);
+        await cluster.Leaders.TryForEachAsync([.. ranges.Keys.Where(id => counts[id] > 0).Order()], CountAtAsync, DisplayTimeout);
+        return counts;
+
+        async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> CountAtAsync(
+            BrokerConnection leader,
+            IReadOnlyList<TopicPartition> partitions
+        )
+        {
+            var request = new ListOffsetsRequest { ReplicaId = -1, TimeoutMs = cluster.TimeoutMs };
+            foreach (var (topic, indexes) in partitions.ByTopic())
+            {
+                request.Topics.Add(new() { Name = topic });
+                foreach (var index in indexes)
+                {
+                    var (from, to) = ranges[new(topic, index)];
+                    request
+                        .Topics[^1]
+                        .Partitions.Add(
+                            new()
+                            {
+                                PartitionIndex = index,
+                                Timestamp = Earliest,
+                                FromOffset = from,
+                                UpToOffset = to,
+                            }
+                        );
+                }
+            }
+
+            using var response = await leader.SendAsync(request);
+            var results = response
+                .Body.Topics.SelectMany(
+                    topic => topic.Partitions,
+                    (topic, one) => (Id: new TopicPartition(topic.Name, one.PartitionIndex), one)
+                )
+                .ToList();
+            lock (counts)
+            {
+                foreach (var (id, one) in results.Where(result => result.one.RecordCount >= 0))
+                    counts[id] = one.RecordCount;
+            }
+
+            return [.. results.Where(result => result.one.ErrorCode.IsRetriable()).Select(result => (result.Id, result.one.ErrorCode))];
+        }
+    }
+
+    /// <summary>
     /// Finds the offset after the last record of a leader epoch in each partition (KIP-101). It is null if the log does not
     /// contain that epoch, and so may have diverged earlier (KIP-279).
     /// </summary>
