@@ -431,6 +431,23 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             settings.CommitTimeout
         );
 
+    /// <summary>
+    /// Returns the topics for which group members on this node may cache positions; null if a shard is not ready. RocketMQ consumers are
+    /// omitted, because they detect a recreated topic.
+    /// </summary>
+    public async Task<HashSet<string>?> FindSubscribedTopicsAsync(TimeSpan timeout)
+    {
+        var (error, topics) = await _shards.ListAsync<string>(
+            machine =>
+            {
+                var running = machine.Table.All.Where(entry => entry.Group is { IsEmpty: false } and not ClassicGroup { IsRocketMq: true });
+                return (ErrorCode.None, running.SelectMany(RestorePause.SubscriptionOf).Distinct(StringComparer.Ordinal).ToList());
+            },
+            timeout
+        );
+        return error == ErrorCode.None ? topics.ToHashSet(StringComparer.Ordinal) : null;
+    }
+
     private bool HasRoomForGroup(GroupStateMachine machine, string groupId) =>
         machine.Table.Find(groupId) is not null || _shards.HasRoom(groupId, LimitKeys.Groups, count: 1, other => other.Table.GroupCounts);
 

@@ -77,7 +77,7 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
         };
 
     /// <summary>Returns the topics for which members may cache positions. Share group members cache none.</summary>
-    private static IEnumerable<string> SubscriptionOf(GroupEntry entry) =>
+    public static IEnumerable<string> SubscriptionOf(GroupEntry entry) =>
         entry.Group switch
         {
             ClassicGroup { IsConsumerGroup: true } classic => classic.SubscribedTopics?.AsEnumerable() ?? entry.Offsets.Topics,

@@ -29,10 +29,22 @@ internal static class TopicContinuity
                 DeletedAtMs = request.DeletedAtMs,
                 NextLeaderEpoch = topic.Partitions.Values.Select(partition => partition.LeaderEpoch.Value + 1).DefaultIfEmpty().Max(),
                 HadReaders = end.HasReaders,
-                EndOffsets = [.. end.EndOffsets.Take(topic.Partitions.Count)],
+                EndOffsets = EndOffsetsOf(topic, end, image.DeletedTopics.FindLast(topic.Name)),
             };
         return new(new EmptyMessage(), [.. entries.Select(entry => new NoOpRecord { DeletedTopics = [entry] })]);
     }
+
+    /// <summary>
+    /// Returns the end offsets to store. They include the predecessor's further partitions, because its consumers still have positions in
+    /// those. An unknown end retains the partition's first offset as a lower bound; see <see cref="DeletedTopicImage.UnknownOffset"/>.
+    /// </summary>
+    private static List<long> EndOffsetsOf(TopicImage topic, DeletedTopicList.TopicEnd end, NoOpRecord.DeletedTopic? predecessor) =>
+        [
+            .. end.EndOffsets.Zip(topic.Partitions.Values, (offset, partition) => offset >= 0 ? offset : ~partition.FirstOffset),
+            .. predecessor is { HadReaders: true }
+                ? predecessor.EndOffsets.Skip(Math.Min(end.EndOffsets.Count, topic.Partitions.Count))
+                : [],
+        ];
 
     /// <summary>Returns the lowest leader epoch above those of the deleted topics with this name; 0 if none is known.</summary>
     public static int NextEpochOf(ControllerState state, string topic) =>
@@ -45,10 +57,12 @@ internal static class TopicContinuity
         if (state.Image.DeletedTopics.FindLast(topic) is not { HadReaders: true } deleted || !state.Image.RunsOnly(ReleaseLevel.V013))
             return;
         var epoch = NextEpochOf(state, topic);
-        foreach (var partition in partitions.Where(partition => partition.TopicId != deleted.TopicId))
+        var estimatedEnd = deleted.EndOffsets.Select(offset => offset >= 0 ? offset : ~offset).DefaultIfEmpty().Max() + OffsetGaps.Default;
+        // After a failed deletion, the entry describes this topic itself. Added partitions then find the ends that it has inherited.
+        foreach (var partition in partitions)
         {
             var endOffset = deleted.EndOffsets.ElementAtOrDefault(partition.PartitionId);
-            partition.FirstOffset = endOffset >= 0 ? endOffset : deleted.EndOffsets.Max() + OffsetGaps.Default;
+            partition.FirstOffset = endOffset >= 0 ? endOffset : estimatedEnd;
             partition.LeaderEpoch = epoch;
         }
     }

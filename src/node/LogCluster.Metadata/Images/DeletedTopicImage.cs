@@ -11,7 +11,10 @@ namespace LogCluster.Metadata.Images;
 /// <param name="Topics">The entries, oldest first.</param>
 public sealed record DeletedTopicImage(ImmutableList<DeletedTopic> Topics)
 {
-    /// <summary>The end offset of a partition whose replicas were all unavailable at the deletion.</summary>
+    /// <summary>
+    /// The end offset of a partition whose replicas were all unavailable at the deletion. Every negative value in an entry has that
+    /// meaning, and its bitwise complement is a lower bound of the end.
+    /// </summary>
     public const long UnknownOffset = -1;
 
     /// <summary>The limits of the list, which keep it below two megabytes. The newest entry is retained whatever its size.</summary>

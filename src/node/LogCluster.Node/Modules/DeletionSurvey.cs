@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
@@ -15,10 +16,25 @@ namespace LogCluster.Node.Modules;
 /// <summary>
 /// Stores the end offsets of topics in the metadata before their deletion, and whether they have running consumers. The controller has
 /// neither, and a client may recreate a topic milliseconds after its deletion. Thread-safe.
+/// <para>
+/// A running consumer is a connection that has fetched, or a subscribed group member, which may be paused since it reconnected. If a broker
+/// or a group coordinator is unavailable, the topic counts as having consumers: a needless offset gap is harmless, but reused offsets are
+/// not.
+/// </para>
 /// </summary>
-public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, ControllerClient controller, MetadataCache metadata)
-    : IDisposable
+public sealed class DeletionSurvey(
+    PartEnvironment node,
+    TopicReaders readers,
+    GroupCoordinator groups,
+    ControllerClient controller,
+    MetadataCache metadata
+) : IDisposable
 {
+    /// <summary>How long to wait for group coordinators that are loading, as after a restart. It is half of the call's timeout.</summary>
+    private static readonly TimeSpan GroupsTimeout = RpcCalls.EndTopicReads.Timeout / 2;
+
+    private static readonly TimeSpan GroupsRetryInterval = TimeSpan.FromMilliseconds(20);
+
     private readonly LeaderRouter _router = new(node.Self, "admin", RpcCalls.EndTopicReads.Timeout, node.Replication, node.Runtime);
 
     /// <summary>Queries the brokers, and stores the result. Throws the exceptions of <see cref="ControllerFaults"/>.</summary>
@@ -33,9 +49,10 @@ public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, C
         var request = new EndTopicReadsRequest { TopicIds = topics.ConvertAll(topic => topic.Id) };
         var responses = await brokers.Select(broker => QueryAsync(broker, request)).InOrderAsync();
         var reports = responses.SelectMany(response => response?.Topics ?? []).ToLookup(report => report.TopicId);
+        var mayMissReaders = responses.Exists(response => response is null) || HasOfflineGroups(image);
         var ends = new DeletedTopicList
         {
-            Topics = topics.ConvertAll(topic => Combine(topic, [.. reports[topic.Id]])),
+            Topics = topics.ConvertAll(topic => Combine(topic, [.. reports[topic.Id]], mayMissReaders)),
             DeletedAtMs = node.Runtime.TimestampMs,
         };
         if (await controller.StoreDeletedTopicsAsync(ends, image) is (_, { } error))
@@ -43,13 +60,19 @@ public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, C
     }
 
     /// <summary>Serves <see cref="RpcCalls.EndTopicReads"/>.</summary>
-    public DeletedTopicList EndReads(EndTopicReadsRequest request)
+    public async Task<DeletedTopicList> EndReadsAsync(EndTopicReadsRequest request)
     {
         readers.RemoveExpiredLimits();
         var image = metadata.Current;
         var ends = request.TopicIds.Distinct().Select(image.FindTopic).OfType<TopicImage>().Select(EndReads).ToList();
         var hasReaders = readers.TakeSnapshot();
-        ends.ForEach(end => end.HasReaders = hasReaders(image.TopicNamesById[end.TopicId]));
+        var subscribed = await FindSubscribedTopicsAsync();
+        foreach (var end in ends)
+        {
+            var topic = image.TopicNamesById[end.TopicId];
+            end.HasReaders = hasReaders(topic) || subscribed?.Contains(topic) != false;
+        }
+
         return new() { Topics = ends };
     }
 
@@ -61,6 +84,23 @@ public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, C
         && !image.IsExchange(topic)
         && !image.IsHidden(topic)
         && QueueResources.QueueIdOf(ConfigResource.Topic(topic), image) is null;
+
+    private static bool HasOfflineGroups(MetadataImage image) =>
+        image.FindTopic(SystemTopic.Offsets.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;
+
+    /// <summary>Returns the topics of the group members on this node; null if they are unknown.</summary>
+    private async Task<HashSet<string>?> FindSubscribedTopicsAsync()
+    {
+        var time = node.Runtime.Time;
+        var startedAt = time.GetTimestamp();
+        while (true)
+        {
+            var topics = await groups.FindSubscribedTopicsAsync(GroupsTimeout);
+            if (topics is not null || time.GetElapsedTime(startedAt) >= GroupsTimeout)
+                return topics;
+            await Task.Delay(GroupsRetryInterval, time);
+        }
+    }
 
     private DeletedTopicList.TopicEnd EndReads(TopicImage topic) =>
         new()
@@ -80,7 +120,7 @@ public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, C
         try
         {
             return broker == node.Self
-                ? EndReads(request)
+                ? await EndReadsAsync(request)
                 : (await _router.RpcTo(broker).CallAsync(RpcCalls.EndTopicReads, request)).Response;
         }
         catch (IOException)
@@ -89,11 +129,11 @@ public sealed class DeletionSurvey(PartEnvironment node, TopicReaders readers, C
         }
     }
 
-    private static DeletedTopicList.TopicEnd Combine(TopicImage topic, List<DeletedTopicList.TopicEnd> reports) =>
+    private static DeletedTopicList.TopicEnd Combine(TopicImage topic, List<DeletedTopicList.TopicEnd> reports, bool mayMissReaders) =>
         new()
         {
             TopicId = topic.Id,
-            HasReaders = reports.Exists(report => report.HasReaders),
+            HasReaders = mayMissReaders || reports.Exists(report => report.HasReaders),
             EndOffsets =
             [
                 .. topic.Partitions.Keys.Select(index =>

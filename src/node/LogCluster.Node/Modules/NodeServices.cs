@@ -65,7 +65,7 @@ public sealed class NodeServices
         Produce = new(context, transactions.Verifier, new(metadata, Partitions, runtime), headroom, node.Live, SchemaGuard);
         Records = context;
         Owners = new(context);
-        DeletionSurvey = new(node, context.Readers, Controller, metadata);
+        DeletionSurvey = new(node, context.Readers, groups, Controller, metadata);
         Topics.BeforeDeletion = DeletionSurvey.RunAsync;
 
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);

@@ -9,7 +9,7 @@ internal sealed class TopicDeletionModule : INodeModule
     public void Install(ModuleHost host)
     {
         var services = host.Services;
-        services.BrokerCalls.Add(RpcCalls.EndTopicReads, services.DeletionSurvey.EndReads);
+        services.BrokerCalls.Add(RpcCalls.EndTopicReads, async (request, _) => await services.DeletionSurvey.EndReadsAsync(request));
         host.AddControllerCall(RpcCalls.StoreDeletedTopics, (controller, topics) =>
             controller.StoreDeletedTopicsAsync(topics, services.Metadata.Current)
         );
