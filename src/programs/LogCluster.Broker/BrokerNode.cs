@@ -9,6 +9,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
@@ -256,11 +257,15 @@ public sealed class BrokerNode(
             module.CheckStorage(runtime, settings, config);
         if (settings.Quorum.IsAlone && ZooKeeperSettings.AreGiven(config))
             ZooKeeperSettings.LogZooKeeperIgnored(Log);
+        var trustedTime = new TrustedTimeFile(runtime.Disk, settings.DataDirectory);
+        var lastRunMs = settings.IsBroker ? trustedTime.EstimateIfMissing() : null;
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         reserved.KeepReserve();
         await FormatAsync(settings, runtime, storage, stop);
         duplicates.RefuseIfMarked();
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController), config).RefuseOrRestore();
+        if (lastRunMs is not null)
+            trustedTime.Write(lastRunMs.Value);
 
         var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
         replicas.Live.Changed += new IdleSettings(Log).LogDynamic;

@@ -23,9 +23,9 @@ internal static class RpcHandlers
         var table = services.BrokerCalls;
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
         table.Add(RpcCalls.DescribeClock, _ => clock.Describe());
-        table.Add(RpcCalls.AcceptClock, async (_, context) =>
+        table.Add(RpcCalls.AcceptClock, async (request, context) =>
         {
-            var result = await clock.AcceptAsync();
+            var result = await clock.AcceptAsync(request);
             if (result.IsSuccess)
                 services.Authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, "accepted the wall clock time");
             return result;

@@ -79,6 +79,8 @@ public static class FindingText
                 + $"because {f.Reason}; correct the clock, or run logctl cluster accept-clock if the new time is correct",
             Finding.ClockUntrusted f => $"broker {f.Broker} has suspended time-based retention, tombstone removal and offset expiry, "
                 + $"because {f.Reason}; synchronize the clocks with NTP",
+            Finding.DeletionDeferred f => $"broker {f.Broker} defers retention for an hour after startup, and TTLs and delays for ten "
+                + $"minutes, because {f.Reason}; if its time is correct, logctl cluster accept-clock ends the wait",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
             Finding.DiskFull f => $"{f.Disk.Path} of broker {f.Disk.Broker} is {f.Disk.UsedPercent:0} % full, "

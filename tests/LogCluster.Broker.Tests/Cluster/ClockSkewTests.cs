@@ -1,3 +1,4 @@
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Effects;
@@ -47,6 +48,53 @@ public sealed class ClockSkewTests
                 Assert.Equal(!isExpired, problems.Contains(new Finding.ClockUntrusted(new(1), "its clock is 720 h ahead of other nodes")));
                 Assert.Equal(isExpired ? 0 : 1, problems.Count);
             });
+    }
+
+    [Theory]
+    [InlineData(new[] { 3 }, "ahead of other nodes")]
+    [InlineData(new[] { 2, 3 }, "no other node has confirmed")]
+    public void A_time_without_an_agreeing_majority_is_accepted_only_by_force(int[] stopped, string reason)
+    {
+        using var trial = new Trial([1, 2, 3], []);
+        trial.Observe(async _ => await trial.PutAsync());
+        Array.ForEach(stopped, trial.Cluster.Stop);
+        trial.Machine.ClockSkew = Month;
+        trial.Cluster.Run(async () =>
+        {
+            using var admin = trial.Cluster.OpenAdmin(1);
+            var refusal = await Assert.ThrowsAnyAsync<AdminException>(() => admin.Nodes.AcceptClockAsync(new(1)));
+            Assert.Contains(reason, refusal.Message, StringComparison.Ordinal);
+            Assert.Contains("--force-broker 1", refusal.Message, StringComparison.Ordinal);
+            await trial.WaitAsync(6);
+            Assert.Equal(0, (await trial.FetchAsync(1)).LogStartOffset);
+
+            await admin.Nodes.AcceptClockAsync(new(1), force: true);
+
+            await trial.WaitAsync(6);
+            Assert.Equal(1, (await trial.FetchAsync(1)).LogStartOffset);
+        });
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(20)]
+    public void An_unresponsive_broker_makes_the_clock_survey_incomplete(int silenceSeconds)
+    {
+        using var trial = new Trial([1, 2, 3], []);
+        trial.Cluster.Machine(3).ClockSkew = Month;
+        trial.Cluster.Kill(3);
+        trial.Cluster.Run(async () =>
+        {
+            await trial.WaitAsync(silenceSeconds);
+            using var admin = trial.Cluster.OpenAdmin(1);
+            var survey = await admin.Nodes.FindUntrustedClocksAsync();
+            Assert.Empty(survey.Untrusted);
+            Assert.Contains(
+                "broker 3 does not respond",
+                Assert.Throws<AdminException>(survey.RequireComplete).Message,
+                StringComparison.Ordinal
+            );
+        });
     }
 
     [Fact]
@@ -175,9 +223,10 @@ public sealed class ClockSkewTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_dead_peer_never_blocks_compaction_and_only_a_suspect_clock_retains_tombstones(bool hasJumped)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_dead_peer_never_blocks_compaction_and_only_a_suspect_clock_retains_tombstones(bool hasJumped, bool hasTrustedTime)
     {
         using var trial = new Trial(
             [1, 2],
@@ -192,11 +241,11 @@ public sealed class ClockSkewTests
         trial.Cluster.Stop(1);
         if (hasJumped)
             trial.Machine.ClockSkew = Month;
-        else
+        if (!hasTrustedTime)
             trial.Machine.Disk.DeleteFile("/data/trusted-time");
         var meters = trial.Cluster.Meters[1] = new();
         trial.Cluster.Start(1);
-        Assert.False(trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock.IsTrusted);
+        Assert.Equal(!hasJumped, trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock.IsTrusted);
         trial.Cluster.Run(async () =>
         {
             await trial.WaitAsync(65);

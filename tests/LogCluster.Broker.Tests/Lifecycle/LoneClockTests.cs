@@ -28,7 +28,7 @@ public sealed class LoneClockTests
             Assert.True(finding.IsAlone);
             Assert.Equal(restarts, finding.Reason.Contains("since it last ran", StringComparison.Ordinal));
 
-            await admin.Nodes.AcceptClockAsync(Assert.Single(await admin.Nodes.FindUntrustedClocksAsync()).Broker);
+            await admin.Nodes.AcceptClockAsync(Assert.Single((await admin.Nodes.FindUntrustedClocksAsync()).Untrusted).Broker);
 
             Assert.True(await IsDeletedAsync(trial));
             Assert.Empty((await NodeChecks.ClocksAsync(admin.Cluster)).Problems);
@@ -39,6 +39,7 @@ public sealed class LoneClockTests
     [InlineData(30 * 24, false, false)]
     [InlineData(30 * 24, true, true)]
     [InlineData(12, false, true)]
+    [InlineData(12, true, true)]
     public void After_an_hour_only_a_large_step_of_a_running_node_remains_untrusted(int hours, bool restarts, bool isAccepted)
     {
         using var trial = Jumped(TimeSpan.FromHours(hours), restarts);
@@ -48,13 +49,73 @@ public sealed class LoneClockTests
         trial.Cluster.Run(async () => Assert.Equal(isAccepted, await IsDeletedAsync(trial)));
     }
 
-    [Theory]
-    [InlineData(12, "false")]
-    [InlineData(30 * 24, "true")]
-    public void A_plausible_downtime_or_a_trusted_clock_needs_no_wait(int hours, string isTrusted)
+    [Fact]
+    public void A_trusted_clock_needs_no_wait()
     {
-        using var trial = Jumped(TimeSpan.FromHours(hours), restarts: true, ("logcluster.clock.trusted", isTrusted));
+        using var trial = Jumped(Month, restarts: true, ("logcluster.clock.trusted", "true"));
         trial.Cluster.Run(async () => Assert.True(await IsDeletedAsync(trial)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_plausible_downtime_defers_deletions_without_failing_the_health_check(bool isRealDowntime)
+    {
+        using var trial = Jumped(TimeSpan.FromHours(12), restarts: true);
+        trial.Cluster.Run(async () =>
+        {
+            using var admin = trial.Cluster.OpenAdmin(1);
+            Assert.False(await IsDeletedAsync(trial));
+            var (summary, problems) = await NodeChecks.ClocksAsync(admin.Cluster);
+            Assert.Contains("a downtime of 12 h", Assert.IsType<Finding.DeletionDeferred>(summary).Reason, StringComparison.Ordinal);
+            Assert.Empty(problems);
+
+            if (isRealDowntime)
+                await admin.Nodes.AcceptClockAsync(Assert.Single((await admin.Nodes.FindUntrustedClocksAsync()).Untrusted).Broker);
+            else
+                trial.Machine.ClockSkew = TimeSpan.Zero;
+
+            Assert.Equal(isRealDowntime, await IsDeletedAsync(trial));
+            Assert.Null((await NodeChecks.ClocksAsync(admin.Cluster)).Summary);
+        });
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void After_a_plausible_downtime_delays_wait_ten_minutes_for_a_clock_correction(bool isCorrected)
+    {
+        using var node = new MessageBroker();
+        node.Create("t");
+        node.Create("x", ("exchange.type", "fanout"), ("exchange.bindings", "t"), ("exchange.delay.ms", "14400000"));
+        node.Produce("x", new TextRecord("k", "v"));
+        node.Restart(isClean: true, whileDown: () => node.Broker.Machine.ClockSkew = TimeSpan.FromHours(9));
+        node.Wait(590);
+        Assert.Empty(node.Read("t"));
+        if (isCorrected)
+            node.Broker.Machine.ClockSkew = TimeSpan.Zero;
+        node.Wait(30);
+        Assert.Equal(isCorrected ? 0 : 1, node.Read("t").Count);
+    }
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(12, false)]
+    [InlineData(30 * 24, false)]
+    [InlineData(30 * 24, true)]
+    public void Without_the_trusted_time_file_a_node_compares_its_clock_with_its_other_files(int hours, bool crashes)
+    {
+        using var trial = new Trial([1], [], ("retention.ms", "36000000"));
+        trial.Observe(async _ => await trial.PutAsync());
+        (crashes ? (Action<int>)trial.Cluster.Kill : trial.Cluster.Stop)(1);
+        trial.Machine.Disk.DeleteFile("/data/trusted-time");
+        trial.Machine.ClockSkew = TimeSpan.FromHours(hours);
+        trial.Cluster.Start(1);
+        // The first start has modified those files by the new time.
+        trial.Restart();
+
+        trial.Cluster.Run(async () => Assert.False(await IsDeletedAsync(trial)));
+        Assert.Equal(hours == 0, trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock.IsTrusted);
     }
 
     [Fact]
@@ -100,8 +161,10 @@ public sealed class LoneClockTests
         Assert.Single(node.Read("t"));
     }
 
-    [Fact]
-    public void A_time_that_most_nodes_contradict_cannot_be_accepted()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_time_that_most_nodes_contradict_cannot_be_accepted(bool force)
     {
         using var trial = new Trial([1, 2, 3], []);
         trial.Cluster.Run(async () =>
@@ -109,7 +172,7 @@ public sealed class LoneClockTests
             await trial.PutAsync();
             trial.Machine.ClockSkew = Month;
             using var admin = trial.Cluster.OpenAdmin(1);
-            var refusal = await Assert.ThrowsAnyAsync<AdminException>(() => admin.Nodes.AcceptClockAsync(new NodeId(1)));
+            var refusal = await Assert.ThrowsAnyAsync<AdminException>(() => admin.Nodes.AcceptClockAsync(new NodeId(1), force));
             Assert.Contains("ahead of other nodes", refusal.Message, StringComparison.Ordinal);
             Assert.False(await IsDeletedAsync(trial));
         });

@@ -41,7 +41,7 @@ public static class RpcCalls
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, ClockReport> DescribeClock { get; } =
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
-    public static RpcCall<EmptyMessage, EmptyMessage> AcceptClock { get; } =
+    public static RpcCall<AcceptClockRequest, EmptyMessage> AcceptClock { get; } =
         new(RpcId.AcceptClock, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, CallerVisibility> DescribeVisibility { get; } =
         new(RpcId.DescribeVisibility, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);

@@ -47,9 +47,9 @@ public sealed partial class ClockMonitor(
 
     /// <summary>
     /// A sentence fragment that explains why the wall clock is not trusted. Null if it is trusted, or no lasting problem has been reported
-    /// yet.
+    /// yet. The wait after a plausible downtime is not a problem.
     /// </summary>
-    public string? Problem => Clock.IsTrusted ? null : _problem;
+    public string? Problem => Clock.IsTrusted || Clock.IsPlausibleDowntime ? null : _problem;
 
     private ClusterClock Clock => runtime.Clock;
 
@@ -80,13 +80,28 @@ public sealed partial class ClockMonitor(
             WallClockMs = runtime.WallClockMs,
             Problem = Problem,
             IsAlone = IsAlone(),
+            Deferral = !Clock.IsTrusted && Clock.IsPlausibleDowntime ? ExplainAlone() : null,
         };
 
-    /// <summary>Serves <see cref="RpcCalls.AcceptClock"/>. Fails if most nodes share another time, which proves this clock wrong.</summary>
-    public async Task<RpcResult<EmptyMessage>> AcceptAsync()
+    /// <summary>
+    /// Serves <see cref="RpcCalls.AcceptClock"/>. In a cluster, it requires an agreeing majority. A forced request overrides a tie or
+    /// unresponsive nodes, but not a majority with another time, which proves this clock wrong.
+    /// </summary>
+    public async Task<RpcResult<EmptyMessage>> AcceptAsync(AcceptClockRequest request)
     {
-        if (!IsAlone() && (await SampleAsync()).Offsets is var offsets && Clock.IsOutvoted(offsets))
-            return new Fault(ErrorCode.InvalidRequest, $"The time was not accepted, because {Explain(offsets)}. Correct it with NTP.");
+        if (!IsAlone() && (await SampleAsync()).Offsets is var offsets && !Clock.HasMajority(offsets))
+        {
+            var refusal = $"The time was not accepted, because {Explain(offsets)}.";
+            if (Clock.IsOutvoted(offsets))
+                return new Fault(ErrorCode.InvalidRequest, $"{refusal} Correct it with NTP.");
+            if (!request.Force)
+                return new Fault(
+                    ErrorCode.InvalidRequest,
+                    $"{refusal} Start the stopped nodes, or correct the clocks with NTP. If this time is certainly correct, add "
+                        + $"--force-broker {self}."
+                );
+        }
+
         Clock.Accept();
         SaveTime();
         return new EmptyMessage();
@@ -206,6 +221,8 @@ public sealed partial class ClockMonitor(
 
     private string ExplainAlone()
     {
+        if (Clock.IsPlausibleDowntime)
+            return $"its clock shows a downtime of {new Duration(TimeSpan.FromMilliseconds(Clock.SkewMs))}, which is not confirmed";
         var jump = $"{new Duration(TimeSpan.FromMilliseconds(Math.Abs(Clock.SkewMs)))} {(Clock.SkewMs > 0 ? "forward" : "back")}";
         return $"its clock has jumped {jump}{(Clock.IsAssumed ? " since it last ran" : "")}"
             + (Clock.AcceptsAfterProbation ? ", and the new time has not lasted an hour yet" : "");

@@ -1,4 +1,6 @@
 using System.Globalization;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Node.Coordination;
@@ -15,7 +17,34 @@ public sealed class TrustedTimeFile(IDisk disk, string directory)
     /// <summary>Returns the stored time; null if the file is missing or unreadable.</summary>
     internal long? Read() => long.TryParse(disk.TryReadHint(_path), CultureInfo.InvariantCulture, out var timeMs) ? timeMs : null;
 
-    internal void Write(long wallClockMs)
+    /// <summary>
+    /// Returns a substitute for a missing file, as after Kafka or an older release: the time at which the previous process last modified
+    /// its checkpoints or its metadata log. Null if the file exists or the node has never run. Call it before recovery modifies any file.
+    /// </summary>
+    public long? EstimateIfMissing()
+    {
+        var metadataLog = Path.Combine(directory, $"{LogDirectory.MetadataTopic}-0");
+        try
+        {
+            if (Read() is not null || !disk.DirectoryExists(metadataLog))
+                return null;
+            var segments = FilesOf(metadataLog, name => name.EndsWith(".log", StringComparison.Ordinal));
+            // A format command or a rejected start may have written these two.
+            var checkpoints = FilesOf(directory, name => name is not (LogDirectory.LockFile or MetaProperties.FileName));
+            return segments is [] ? null : segments.Concat(checkpoints).Max(path => disk.Stat(path).LastModifiedMs);
+        }
+        catch (IOException)
+        {
+            // Opening the log directory reports its failures.
+            return null;
+        }
+
+        List<string> FilesOf(string parent, Func<string, bool> matches) =>
+            [.. disk.ListFiles(parent).Where(matches).Select(name => Path.Combine(parent, name))];
+    }
+
+    /// <summary>Replaces the stored time. The caller must have locked the directory.</summary>
+    public void Write(long wallClockMs)
     {
         try
         {

@@ -9,7 +9,8 @@ namespace LogCluster.Node.Runtime;
 /// The cluster's time is kept as an offset from the monotonic clock, so every read detects a step of the wall clock. The offset is
 /// <em>assumed</em> at startup, and <em>confirmed</em> once most of the compared nodes share it, or after a short restart. The wall clock
 /// is trusted while it matches a confirmed offset. A lone node has no peers to confirm a new time, so it follows the monotonic clock until
-/// that time has lasted an hour (<see cref="ReviewAlone"/>), or an operator accepts it.
+/// that time has lasted an hour (<see cref="ReviewAlone"/>), or an operator accepts it. That also applies after a longer
+/// restart, because downtime is indistinguishable from a clock that is ahead.
 /// </para>
 /// </summary>
 public sealed class ClusterClock(TimeProvider time)
@@ -28,6 +29,12 @@ public sealed class ClusterClock(TimeProvider time)
     /// <summary>How long a new time must last before a lone node accepts it. NTP corrects a wrong clock well within this period.</summary>
     private const long ProbationMs = TimeSpan.MillisecondsPerHour;
 
+    /// <summary>
+    /// The probation for delays and TTLs after a plausible downtime. It is shorter, because new messages wait for it too, and it still
+    /// covers the first NTP synchronization after a boot.
+    /// </summary>
+    private const long DeliveryProbationMs = 10 * TimeSpan.MillisecondsPerMinute;
+
     private volatile Estimate _estimate = new(time.WallClockMs() - time.MonotonicMs(), IsConfirmed: false);
 
     /// <summary>The untrusted offset of a lone node, and when it first appeared. Only <see cref="ReviewAlone"/> uses it.</summary>
@@ -45,7 +52,7 @@ public sealed class ClusterClock(TimeProvider time)
     public bool IsTrusted => Trusts(time.WallClockMs());
 
     /// <summary>
-    /// The current time for retention: the wall clock if it is trusted. Otherwise a lone node returns <see cref="DeliveryMs"/>, and any
+    /// The current time for retention: the wall clock if it is trusted. Otherwise a lone node follows its monotonic clock, and any
     /// other node returns 0, so that nothing expires.
     /// </summary>
     public long RetentionMs =>
@@ -62,7 +69,11 @@ public sealed class ClusterClock(TimeProvider time)
         get
         {
             var (wallClockMs, clusterMs) = (time.WallClockMs(), ClusterMs);
-            return wallClockMs - clusterMs <= SkewMsMax || Trusts(wallClockMs) ? wallClockMs : clusterMs;
+            if (wallClockMs - clusterMs <= SkewMsMax || Trusts(wallClockMs))
+                return wallClockMs;
+            return _estimate.DeliveryOffsetMs is { } offsetMs && Agree(offsetMs, wallClockMs - time.MonotonicMs())
+                ? wallClockMs
+                : clusterMs;
         }
     }
 
@@ -77,6 +88,9 @@ public sealed class ClusterClock(TimeProvider time)
 
     /// <summary>Whether a lone node accepts its current wall clock time without an operator, once that time has lasted an hour.</summary>
     internal bool AcceptsAfterProbation => IsAssumed || Math.Abs(SkewMs) <= LoneJumpMsMax;
+
+    /// <summary>Whether a lone node's unconfirmed time is most likely the result of an ordinary downtime.</summary>
+    internal bool IsPlausibleDowntime => IsAssumed && SkewMs is > 0 and <= LoneJumpMsMax && IsAlone();
 
     private long ClusterMs => time.MonotonicMs() + _estimate.OffsetMs;
 
@@ -96,8 +110,7 @@ public sealed class ClusterClock(TimeProvider time)
     {
         var estimate = _estimate;
         var skewMs = wallClockMs - time.MonotonicMs() - estimate.OffsetMs;
-        return TrustsAnyTime
-            || (estimate.IsConfirmed ? Math.Abs(skewMs) <= SkewMsMax : skewMs is >= -SkewMsMax and <= LoneJumpMsMax && IsAlone());
+        return TrustsAnyTime || (Math.Abs(skewMs) <= SkewMsMax && (estimate.IsConfirmed || IsAlone()));
     }
 
     /// <summary>Makes the current wall clock time the cluster's time, until a majority of the nodes contradicts it.</summary>
@@ -112,7 +125,11 @@ public sealed class ClusterClock(TimeProvider time)
         {
             if (_probation is not { } known || !Agree(offsetMs, known.OffsetMs))
                 _probation = known = (offsetMs, time.MonotonicMs());
-            if (time.MonotonicMs() - known.SinceMs < ProbationMs || !AcceptsAfterProbation)
+            var (lastedMs, estimate) = (time.MonotonicMs() - known.SinceMs, _estimate);
+            // A concurrent Accept takes precedence.
+            if (lastedMs >= DeliveryProbationMs && IsPlausibleDowntime)
+                Interlocked.CompareExchange(ref _estimate, estimate with { DeliveryOffsetMs = offsetMs }, estimate);
+            if (lastedMs < ProbationMs || !AcceptsAfterProbation)
                 return;
         }
 
@@ -123,6 +140,11 @@ public sealed class ClusterClock(TimeProvider time)
     /// <param name="peerOffsetsMs">See <see cref="Compare"/>.</param>
     internal bool IsOutvoted(IReadOnlyCollection<long> peerOffsetsMs) =>
         MajorityOf([WallOffsetMs, .. peerOffsetsMs]) is { } sharedMs && !Agree(sharedMs, WallOffsetMs);
+
+    /// <summary>Returns whether most of the compared nodes, and at least one other node, share this node's wall clock time.</summary>
+    /// <param name="peerOffsetsMs">See <see cref="Compare"/>; may be empty.</param>
+    internal bool HasMajority(IReadOnlyCollection<long> peerOffsetsMs) =>
+        peerOffsetsMs.Count > 0 && MajorityOf([WallOffsetMs, .. peerOffsetsMs]) is { } sharedMs && Agree(sharedMs, WallOffsetMs);
 
     /// <summary>
     /// Compares clocks with other nodes, and adopts the majority's time. A tie retains the confirmed offset, so only a stepped clock loses
@@ -162,5 +184,6 @@ public sealed class ClusterClock(TimeProvider time)
 
     private static bool Agree(long offsetMs, long otherMs) => Math.Abs(offsetMs - otherMs) <= SkewMsMax;
 
-    private sealed record Estimate(long OffsetMs, bool IsConfirmed);
+    /// <param name="DeliveryOffsetMs">A wall clock offset that delays and TTLs already follow, although deletions do not.</param>
+    private sealed record Estimate(long OffsetMs, bool IsConfirmed, long? DeliveryOffsetMs = null);
 }

@@ -125,6 +125,9 @@ public abstract record Finding
 
     public sealed record ClockUntrusted(NodeId Broker, string Reason, bool IsAlone = false) : Finding;
 
+    /// <summary>A lone broker defers deletions after a plausible downtime. That ends without an operator.</summary>
+    public sealed record DeletionDeferred(NodeId Broker, string Reason) : Finding;
+
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 
     public sealed record UnreachableFromHere(BrokerInfo Broker) : Finding;

@@ -136,14 +136,19 @@ public static class NodeChecks
     public static async Task<(Finding? Summary, List<Finding> Problems)> ClocksAsync(Cluster cluster)
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.FindSilentAsync());
-        var problems = await Task.WhenAll(brokers.Select(id => CheckClockAsync(cluster, new(id))));
-        return (null, [.. problems.OfType<Finding>()]);
+        var findings = await Task.WhenAll(brokers.Select(id => CheckClockAsync(cluster, new(id))));
+        return (findings.OfType<Finding.DeletionDeferred>().FirstOrDefault(), [.. findings.OfType<Finding.ClockUntrusted>()]);
     }
 
     private static async Task<Finding?> CheckClockAsync(Cluster cluster, NodeId broker)
     {
         var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.DescribeClock, new());
-        return result.Response?.Problem is { } problem ? new Finding.ClockUntrusted(broker, problem, result.Response.IsAlone) : null;
+        return result.Response switch
+        {
+            { Problem: { } problem } clock => new Finding.ClockUntrusted(broker, problem, clock.IsAlone),
+            { Deferral: { } reason } => new Finding.DeletionDeferred(broker, reason),
+            _ => null,
+        };
     }
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> DisksAsync(AdminClient admin, double percentMax)

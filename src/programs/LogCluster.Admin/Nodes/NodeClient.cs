@@ -20,25 +20,26 @@ public sealed class NodeClient(Cluster cluster)
         return [.. brokers.Select(broker => new BrokerState(broker.Info, broker.IsFenced, !silent.Contains(broker.Info.Id.Value)))];
     }
 
-    /// <summary>Lists the responding brokers that do not trust their wall clocks, with their times and reasons.</summary>
-    public async Task<List<(NodeId Broker, ClockReport Clock)>> FindUntrustedClocksAsync()
+    /// <summary>Finds the brokers that do not trust their wall clocks, with their times and reasons.</summary>
+    public async Task<ClockSurvey> FindUntrustedClocksAsync()
     {
-        var clocks = new List<(NodeId, ClockReport)>();
-        foreach (var (broker, _, _) in (await DescribeBrokersAsync()).Where(state => state.Responds))
+        var (brokers, clocks) = (await DescribeBrokersAsync(), new List<UntrustedClock>());
+        foreach (var (broker, _, _) in brokers.Where(state => state.Responds))
         {
             var result = await (await cluster.ConnectAsync(broker.Id)).Rpc.CallAsync(RpcCalls.DescribeClock, new());
             result.Code.ThrowIfError($"The clock of broker {broker.Id}", result.Error?.Message);
-            if (result.Response is { Problem: not null } clock)
-                clocks.Add((broker.Id, clock));
+            if (result.Response is { } clock && (clock.Problem ?? clock.Deferral) is { } reason)
+                clocks.Add(new(broker.Id, clock.WallClockMs, reason));
         }
 
-        return clocks;
+        return new(clocks, [.. brokers.Where(state => !state.Responds).Select(state => state.Info.Id.Value)]);
     }
 
-    /// <summary>Makes a broker trust its current wall clock time. Throws if most nodes share another time.</summary>
-    public async Task AcceptClockAsync(NodeId broker)
+    /// <summary>Makes a broker trust its current wall clock time. In a cluster, throws unless most nodes share it.</summary>
+    /// <param name="force">Whether to accept the time despite a tie or unresponsive nodes.</param>
+    public async Task AcceptClockAsync(NodeId broker, bool force = false)
     {
-        var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.AcceptClock, new());
+        var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.AcceptClock, new() { Force = force });
         result.Code.ThrowIfError($"The clock of broker {broker}", result.Error?.Message);
     }
 
