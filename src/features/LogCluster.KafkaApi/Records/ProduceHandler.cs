@@ -65,6 +65,7 @@ public sealed class ProduceHandler(ProduceService service, ProduceForwarder forw
         {
             OnBehalfOf = Caller.TryParse(request.OnBehalfOf),
             IsForwarded = request.IsForwarded,
+            MetadataOffset = request.MetadataOffset,
             IsPipelined = request.IsPipelined,
             LeavesHeadroom = request.LeavesHeadroom,
         };

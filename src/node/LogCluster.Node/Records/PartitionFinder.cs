@@ -14,6 +14,9 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
     /// <summary>The number of registered brokers.</summary>
     public int BrokerCount => metadata.Current.Brokers.Count;
 
+    /// <summary>The offset up to which this node has applied the metadata log.</summary>
+    public long MetadataOffset => metadata.Current.NextOffset;
+
     public bool IsFinalizedAt(ReleaseLevel level) => metadata.Current.IsFinalizedAt(level);
 
     /// <summary>

@@ -5,6 +5,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Records;
 
@@ -97,6 +98,8 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
             OnBehalfOf = $"{sender?.Caller}",
             IsPipelined = batch.IsPipelined,
             LeavesHeadroom = batch.LeavesHeadroom,
+            // The readers of a RocketMQ group's topic require permission for its source topics, and this node may just have added one.
+            MetadataOffset = RocketMqTopics.GroupOf(batch.Topic.Name) is null ? 0 : node.Partitions.MetadataOffset,
         };
         using var response = await router.SendAsync(leader, request, ProduceVersion);
         var result = response.Body.Responses[0].PartitionResponses[0];

@@ -267,6 +267,8 @@ public sealed class ProduceService(
             return ProduceResult.Refused(full.Code, full.Message);
         }
 
+        if (call.MetadataOffset > node.Partitions.MetadataOffset)
+            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "The leader's metadata is behind the sender's.");
         if (call.LeavesHeadroom && !headroom.Admits(partition))
             return ProduceResult.Refused(ErrorCode.KafkaStorageError);
         if (call.IsPipelined && HasUnknownProducer(partition, batch))
@@ -331,6 +333,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     /// <summary>Whether another node's <see cref="ProduceForwarder"/> sent this call for <see cref="OnBehalfOf"/>.</summary>
     public bool IsForwarded { get; init; }
+
+    /// <summary>The metadata offset that this node must have reached, because that metadata restricts who may read the records.</summary>
+    public long MetadataOffset { get; init; }
 
     /// <summary>Whether <see cref="DiskHeadroom"/> may reject the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }
