@@ -91,6 +91,7 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeConfigs, "a broker", "[controller.listener.names]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[group.initial.rebalance.delay.ms]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[default.replication.factor#1].Value", "our default replicates topics"),
+        new(ApiKey.DescribeConfigs, "a broker", "[offsets.retention.minutes", "by default, our offsets expire only under memory pressure"),
         new(ApiKey.DescribeConfigs, "a broker", "[broker.id]", "we do not derive broker.id from node.id"),
         new(ApiKey.DescribeConfigs, "a broker", "ReadOnly", "we read listeners and their security only at the start"),
         new(ApiKey.DescribeConfigs, "some keys of a broker", "[ssl.key.password].ReadOnly", "we read it only at the start"),

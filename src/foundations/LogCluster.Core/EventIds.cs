@@ -159,6 +159,7 @@ public static class EventIds
     public const int RequestNotServed = 5006;
     public const int GroupsEvicted = 5007;
     public const int GroupSkippedRecords = 5008;
+    public const int UncommittedGroupsEvicted = 5009;
     public const int QueueRecordsLost = 5010;
     public const int QueueStuck = 5011;
     public const int ShareStatesLoaded = 5012;

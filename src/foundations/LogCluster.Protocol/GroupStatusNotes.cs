@@ -53,6 +53,7 @@ public static class GroupStatusNotes
             HoleCount = status.Sample.Lag.HoleCount,
             SkippedFromOffset = status.Sample.Lag.Skipped?.FromOffset ?? 0,
             SkippedEndOffset = status.Sample.Lag.Skipped?.EndOffset ?? 0,
+            SkippedCount = status.Sample.Lag.Skipped?.Count ?? 0,
         };
 
     /// <summary>Converts a partition's lag from its wire form.</summary>
@@ -68,8 +69,8 @@ public static class GroupStatusNotes
         return whole.Without(whole.Records - note.Records - note.HoleCount ?? 0).AtMost(Known(note.Records)) with
         {
             LagSeconds = Known(note.LagSeconds),
-            MissedCount = Math.Max(whole.MissedCount, note.LostCount),
-            Skipped = note.SkippedEndOffset > note.SkippedFromOffset ? new(note.SkippedFromOffset, note.SkippedEndOffset) : null,
+            MissedCount = note.LostCount,
+            Skipped = note.SkippedCount > 0 ? new(note.SkippedFromOffset, note.SkippedEndOffset) { Count = note.SkippedCount } : null,
         };
     }
 

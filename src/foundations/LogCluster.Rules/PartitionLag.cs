@@ -26,7 +26,7 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
     /// <summary>The end offset minus the unread offsets. Its growth is the group's read throughput.</summary>
     public long? Progress => EndOffset - Records - HoleCount;
 
-    /// <summary>The number of offsets that were deleted before the group read them.</summary>
+    /// <summary>The number of records that were deleted before the group read them, or an upper bound.</summary>
     public long MissedCount { get; init; }
 
     /// <summary>The records that a member has recently jumped over, although the log still contains them; null if there are none.</summary>
@@ -42,6 +42,22 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
                 HoleCount = HoleCount + holes,
             }
             : this;
+
+    /// <summary>Limits the missed and the skipped offsets to the numbers of records that the leader has counted there, if known.</summary>
+    public PartitionLag WithLossesAtMost(long? missedCount, long? skippedCount) =>
+        (missedCount ?? skippedCount) is null
+            ? this
+            : this with
+            {
+                MissedCount = Math.Min(MissedCount, missedCount ?? MissedCount),
+                Skipped =
+                    Skipped is null || skippedCount == 0
+                        ? null
+                        : Skipped with
+                        {
+                            Count = Math.Min(Skipped.Count, skippedCount ?? Skipped.Count),
+                        },
+            };
 
     /// <summary>
     /// Returns the lag without the records that a share group has already acknowledged or discarded above its start offset.
@@ -109,5 +125,6 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
 /// <summary>The offset range that a consumer jumped over after OFFSET_OUT_OF_RANGE. The end offset is excluded.</summary>
 public sealed record SkippedRecords(long FromOffset, long EndOffset)
 {
-    public long Count => EndOffset - FromOffset;
+    /// <summary>The number of records in the range, or an upper bound.</summary>
+    public long Count { get; init; } = EndOffset - FromOffset;
 }

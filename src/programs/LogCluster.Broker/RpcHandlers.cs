@@ -31,6 +31,7 @@ internal static class RpcHandlers
             return result;
         });
         table.Add(RpcCalls.DescribePermissions, (request, context) => Task.FromResult(OwnPermissions.Describe(context.Access, request)));
+        table.Add(RpcCalls.DescribeGroupMemory, async (_, _) => await replicas.Groups.Coordinator.DescribeMemoryAsync());
         table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }

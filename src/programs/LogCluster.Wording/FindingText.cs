@@ -159,7 +159,16 @@ public static class FindingText
             Finding.MustNotStop f => f.Reason,
             Finding.GroupsCounted { Count: 0 } => "no groups yet",
             Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with consumers"
-                + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
+                + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : "")
+                + (f.UndiagnosedCount > 0 ? $"; the {f.UndiagnosedCount} longest idle were not diagnosed" : ""),
+            Finding.InactiveGroupsUnwell f =>
+                $"{(f.IsComplete ? "" : "at least ")}{Plural.Of(f.Groups.Count, "more group")} without members "
+                    + $"{(f.Groups.Count == 1 ? "has" : "have")} a problem: {Excerpt.OfNames([.. f.Groups])}. Delete abandoned groups with "
+                    + "logctl groups delete. See: logctl groups diagnose",
+            Finding.GroupMemoryFull f =>
+                $"the group memory pool of broker {f.Broker} is {f.Percent} % full ({Units.Size(f.LimitBytes)}), so new groups "
+                    + $"{(f.IsExhausted ? "can" : "may soon")} fail with POLICY_VIOLATION. Delete unused groups with logctl groups delete, "
+                    + "lower offsets.retention.minutes, or give the broker more memory",
             Finding.GroupUnwell f => GroupStatusText.Of(f.Group).ToString(),
             Finding.GroupsUnserved f => Advice.Unserved(Excerpt.OfNames([.. f.Groups])),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "

@@ -63,9 +63,9 @@ public static class WarningText
             PlanWarning.PositionsCached w =>
                 $"Group {w.Group} is running. Its consumers keep their positions, so a recreated topic continues at the old end "
                     + "offsets. To restart it at offset 0, or before an upgrade is finalized, stop the group before the deletion.",
-            PlanWarning.GroupOvertaken w =>
-                $"Group {w.Group} has not consumed all deleted records. With auto.offset.reset=latest, it also skips the remaining "
-                    + "records. To prevent that, move it to the new start with logctl offsets reset before it runs again.",
+            PlanWarning.GroupOvertaken w => (w.Groups is [var only] ? $"Group {only} has" : $"Groups {Excerpt.OfNames([.. w.Groups])} have")
+                + " not consumed all deleted records. On Apache Kafka, auto.offset.reset=latest also skips the remaining records, "
+                + "unless you first run logctl offsets reset.",
             PlanWarning.GroupMoved w =>
                 $"Group {w.Group} has not consumed all deleted records. The trim pauses it briefly, and moves it to the new start.",
             PlanWarning.GroupContinuesAtStart w => $"Group {w.Group} has not consumed all deleted records, and continues at the new start.",

@@ -126,7 +126,7 @@ public sealed class ClusterMetricsTests
     }
 
     [Fact]
-    public void Only_the_first_groups_have_a_series()
+    public void Only_the_most_recently_used_groups_have_a_series()
     {
         using var meters = new NodeMeters();
         using var broker = new TestBroker(meters, ("offsets.topic.num.partitions", "1"), ("logcluster.metrics.groups.max", "1"));
@@ -135,11 +135,12 @@ public sealed class ClusterMetricsTests
             await connection.CreateTopicAsync("t");
             await connection.FindCoordinatorAsync("g");
             await connection.CommitAsync("g", "t", (0, 5));
+            await broker.Delay(TimeSpan.FromSeconds(1));
             await connection.CommitAsync("h", "t", (0, 5));
             await broker.Machine.Run(broker.Node.RefreshMetricsAsync);
         });
         Assert.Equal(
-            (5, 0),
+            (0, 5),
             (meters.Read("logcluster.group.committed.offset", "g"), meters.Read("logcluster.group.committed.offset", "h"))
         );
     }

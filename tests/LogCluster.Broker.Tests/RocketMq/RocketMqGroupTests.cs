@@ -114,6 +114,45 @@ public sealed class RocketMqGroupTests : IDisposable
         });
 
     [Fact]
+    public void A_group_continues_at_the_log_start_after_a_trim_and_in_a_new_or_recreated_topic() =>
+        _broker.RunRocketMq(async client =>
+        {
+            using var kafka = await _broker.ConnectAsync();
+            await client.HeartbeatAsync("g", "t").ExpectAsync();
+            await client.HeartbeatAsync("early", "later").ExpectAsync();
+            await client.CommitAsync("g", "t", 1);
+            Assert.Equal(2, await PositionAfterTrimAsync("g", "t"));
+
+            await client.CallAsync(RequestCode.DeleteTopic, "topic=t").ExpectAsync();
+            await _broker.Delay(TimeSpan.FromSeconds(1));
+            foreach (var body in "xyz")
+            {
+                await client.SendAsync("t", $"{body}");
+                await client.SendAsync("later", $"{body}");
+            }
+
+            await client.HeartbeatAsync("new", "t").ExpectAsync();
+            Assert.Equal(2, await PositionAfterTrimAsync("g", "t"));
+            Assert.Equal(2, await PositionAfterTrimAsync("early", "later"));
+            Assert.Equal(-1, await PositionAfterTrimAsync("new", "t"));
+
+            // Without a trim, RocketMQ starts every group at offset 0 of a short queue.
+            async Task<long> PositionAfterTrimAsync(string group, string topic)
+            {
+                var trim = new DeleteRecordsRequest
+                {
+                    TimeoutMs = 5_000,
+                    Topics = [new() { Name = topic, Partitions = [new() { Offset = 2 }] }],
+                };
+                Assert.Equal(ErrorCode.None, (await kafka.CallAsync(trim, 2)).Topics[0].Partitions[0].ErrorCode);
+                return (await client.CallAsync(RequestCode.QueryOffset, $"consumerGroup={group} topic={topic} queueId=0")).Long(
+                    "offset",
+                    fallback: -1
+                );
+            }
+        });
+
+    [Fact]
     public void Offsets_do_not_expire_and_Kafka_consumers_can_take_over_only_an_empty_group() =>
         _broker.RunRocketMq(async client =>
         {

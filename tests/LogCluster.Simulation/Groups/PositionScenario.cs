@@ -104,6 +104,8 @@ public sealed class PositionScenario
                     _world.Trace("eight days pass");
                     _brokers.ForEach(node => node.Machine.ClockSkew += TimeSpan.FromDays(8));
                     _world.RunFor(TimeSpan.FromSeconds(6));
+                    // A group without commits expires after seven days.
+                    Array.ForEach(_readers, reader => reader.HasEmptyPartition = false);
                     break;
             }
         }

@@ -52,7 +52,7 @@ internal static class LoggedState
             foreach (var (topic, read) in entry.FirstReads)
                 fields.Add(
                     $"first read of {topic} by {entry.Id}",
-                    $"{read.TopicId} {read.RecordOffset} {string.Join(' ', read.Partitions)}"
+                    $"{read.TopicId} {read.RecordOffset} {read.IsInferred} {read.Holes.Length} {string.Join(' ', read.Partitions)}"
                 );
             fields.Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
             var liveState = (live.Find(entry.Id)?.Group as ClassicGroup)?.State;

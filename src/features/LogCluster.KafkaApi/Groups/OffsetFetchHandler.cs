@@ -9,6 +9,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.KafkaApi.Groups;
 
@@ -174,7 +175,14 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
                 );
         }
 
-        var group = await groups.Offsets.FetchAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
+        var group = await groups.Offsets.FetchAsync(
+            request.GroupId,
+            known,
+            requireStable,
+            request.MemberId,
+            request.MemberEpoch,
+            MemberSample.ClientOf(context.ClientId ?? "", context.Caller.Host)
+        );
         if (group.ErrorCode == ErrorCode.None)
             group.Topics.AddRange(rejected);
         return group;

@@ -56,8 +56,8 @@ public sealed class DescribeShareGroupOffsetsHandler(
         var counts = await endOffsets.CountAsync(
             states
                 .Where(one => ends.GetValueOrDefault(one.Id)?.End > one.State.StartOffset)
-                .Select(one => new LogPosition(one.Id, one.State.StartOffset)),
-            id => ends[id].End,
+                .Select(one => FirstStoredOf(one.Id, one.State)),
+            position => ends[position.Partition].End,
             time
         );
         var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };
@@ -77,6 +77,8 @@ public sealed class DescribeShareGroupOffsetsHandler(
         }
         return result;
 
+        LogPosition FirstStoredOf(TopicPartition id, ShareState state) => new(id, Math.Max(state.StartOffset, ends[id].Start));
+
         PartitionResult ResultOf(TopicPartition id, ShareState state, Fault? denial) =>
             new()
             {
@@ -91,7 +93,7 @@ public sealed class DescribeShareGroupOffsetsHandler(
                         ? Math.Clamp(
                             readable.End - state.StartOffset - state.DoneCount,
                             0,
-                            counts.GetValueOrDefault(new(id, state.StartOffset), long.MaxValue)
+                            counts.GetValueOrDefault(FirstStoredOf(id, state), long.MaxValue)
                         )
                         : -1,
             };

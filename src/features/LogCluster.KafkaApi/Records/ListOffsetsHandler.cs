@@ -9,7 +9,6 @@ using LogCluster.Node.Records;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules.Diagnosis;
 using LogCluster.Storage;
 
 namespace LogCluster.KafkaApi.Records;
@@ -71,8 +70,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     protected override async ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
     {
         var response = new ListOffsetsResponse();
-        var client = NodeClientIds.Contains(context.ClientId) ? null : MemberSample.ClientOf(context.ClientId ?? "", context.Caller.Host);
-        var search = new Search(new(), new(time), client, time.MonotonicMs());
+        var search = new Search(new(), new(time), IsOfNode: NodeClientIds.Contains(context.ClientId), time.MonotonicMs());
         var node = config.Current;
         var timeout = request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : node.RemoteListOffsetsRequestTimeout;
         using var deadline = node.RemoteLogStorageSystemEnable ? new CancellationTokenSource(NodeConfig.ForTimer(timeout), time) : null;
@@ -134,7 +132,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
         if (wanted.FromOffset >= 0)
         {
             if (wanted.UpToOffset >= 0)
-                response.RecordCount = search.Counter.Count(partition, wanted.FromOffset, wanted.UpToOffset);
+                response.RecordCount = search.Counter.CountWithDeleted(partition, wanted.FromOffset, wanted.UpToOffset);
             else
                 (response.Offset, response.Timestamp) = search.FirstRecords.Find(partition, wanted.FromOffset);
             return response;
@@ -157,8 +155,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
             if (place is not { } found)
                 return response;
             (response.Offset, response.Timestamp) = (found.Offset, found.TimestampMs);
-            if (wanted.Timestamp is OffsetQuery.Earliest or OffsetQuery.Latest && search.Client is { } client)
-                ResetLookups.OnLookup(partition, client, found.Offset, search.MonotonicMs);
+            if (wanted.Timestamp is OffsetQuery.Earliest or OffsetQuery.Latest && !search.IsOfNode)
+                ResetLookups.OnLookup(partition, context.Client, found.Offset, search.MonotonicMs);
             if (version >= LeaderEpochVersion)
                 response.LeaderEpoch = found.LeaderEpoch.Value;
             // An offset and the epoch of the record before it identify all earlier records (KIP-101). The leader's own epoch may have none.
@@ -178,8 +176,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     }
 
     /// <summary>The state that all partitions of a request share.</summary>
-    /// <param name="Client">The caller, as group diagnosis names it; null for a node.</param>
-    private sealed record Search(FirstRecordSearch FirstRecords, RecordCounter Counter, string? Client, long MonotonicMs);
+    private sealed record Search(FirstRecordSearch FirstRecords, RecordCounter Counter, bool IsOfNode, long MonotonicMs);
 }
 
 /// <summary>

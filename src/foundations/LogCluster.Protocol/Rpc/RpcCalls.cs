@@ -43,6 +43,8 @@ public static class RpcCalls
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
     public static RpcCall<AcceptClockRequest, EmptyMessage> AcceptClock { get; } =
         new(RpcId.AcceptClock, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, GroupMemoryReport> DescribeGroupMemory { get; } =
+        new(RpcId.DescribeGroupMemory, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, CallerVisibility> DescribeVisibility { get; } =
         new(RpcId.DescribeVisibility, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<PermissionsRequest, PermissionsResponse> DescribePermissions { get; } =

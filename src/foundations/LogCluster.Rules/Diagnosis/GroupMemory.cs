@@ -71,8 +71,9 @@ public sealed record GroupMemory(long WindowMs)
                 else if (track.WorkedOffAtMs is null && sample.AtMs - before.WorkedOffAtMs < WindowMs)
                     track = track with { WorkedOffAtMs = before.WorkedOffAtMs };
                 // A consumer that has caught up may stand before the marker of the last transaction.
-                var lost = partition.LogStartOffset - partition.Lag.Committed ?? 0;
-                var loss = lost > 1 || (lost == 1 && before.Marks.Count > 0) ? new RecordLoss(lost, sample.AtMs) : before.Loss;
+                var lost =
+                    partition.LogStartOffset - partition.Lag.Committed == 1 && before.Marks.Count > 0 ? 1 : partition.Lag.MissedCount;
+                var loss = lost > 0 ? new RecordLoss(lost, sample.AtMs) : before.Loss;
                 tracks[partition.Id] = loss is null ? track : track with { Loss = loss.AtMs > forgottenMs ? loss : null };
             }
         }
@@ -95,7 +96,7 @@ public sealed record GroupMemory(long WindowMs)
 /// <summary>Records that a client joined its group or triggered a rebalance.</summary>
 public sealed record ClientJoin(long AtMs, string Client);
 
-/// <summary>The number of offsets deleted before the group read them, and the time of the latest observed loss.</summary>
+/// <summary>The number of records deleted before the group read them, and the time of the latest observed loss.</summary>
 public sealed record RecordLoss(long Count, long AtMs);
 
 /// <summary>The history of a group's progress in one partition. Immutable.</summary>

@@ -48,7 +48,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>The service that reads the offsets of groups.</summary>
-    public OffsetService Offsets => _offsets ?? LazyInitializer.EnsureInitialized(ref _offsets, () => new(_shards, settings, context));
+    public OffsetService Offsets =>
+        _offsets ?? LazyInitializer.EnsureInitialized(ref _offsets, () => new(_shards, settings, context, time));
 
     private GroupEviction Eviction =>
         _eviction ?? LazyInitializer.EnsureInitialized(ref _eviction, () => new(_shards, settings, context, time));
@@ -125,15 +126,22 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         if (request.SessionTimeoutMs < settings.SessionTimeoutMinMs || request.SessionTimeoutMs > settings.SessionTimeoutMaxMs)
             return JoinReplies.Rejected(request.MemberId, ErrorCode.InvalidSessionTimeout);
         var join = JoinCommand.From(request, version, client, UniqueId());
-        return await _shards.RunAsync(
-            request.GroupId,
-            machine =>
-                HasRoomForGroup(machine, join.GroupId)
-                && HasMemory(machine, join.GroupId, Joins.AddedBytesOf(join, machine.Table.Find(join.GroupId)?.Group), requester)
-                    ? machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester)
-                    : JoinReplies.Rejected(join.MemberId, ErrorCode.PolicyViolation),
-            error => JoinReplies.Rejected(join.MemberId, error),
-            timeout: null
+        return await AdmitAsync(request.GroupId, admission =>
+            _shards.RunAsync(
+                request.GroupId,
+                machine =>
+                    HasRoomForGroup(machine, join.GroupId)
+                    && admission.HasMemory(
+                        machine,
+                        join.GroupId,
+                        Joins.AddedBytesOf(join, machine.Table.Find(join.GroupId)?.Group),
+                        requester
+                    )
+                        ? machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester)
+                        : JoinReplies.Rejected(join.MemberId, ErrorCode.PolicyViolation),
+                error => JoinReplies.Rejected(join.MemberId, error),
+                timeout: null
+            )
         );
     }
 
@@ -143,19 +151,19 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             return new SyncGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         var sync = SyncCommand.From(request);
         var assignedBytes = 2 * sync.Assignments.Values.Sum(assignment => (long)assignment.Length);
-        return await _shards.RunAsync(
-            sync.GroupId,
-            machine =>
-                machine.Table.Find(sync.GroupId) is null || HasMemory(machine, sync.GroupId, assignedBytes, requester: null)
-                    ? machine.Decide(sync.GroupId, (group, decision) => ClassicRequests.Sync(group, sync, decision))
-                    : new SyncGroupResponse { ErrorCode = ErrorCode.PolicyViolation },
-            // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
-            error => new SyncGroupResponse
-            {
-                ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error,
-            },
-            timeout: null
-        );
+        return await AdmitAsync(sync.GroupId, admission => _shards.RunAsync(
+                sync.GroupId,
+                machine =>
+                    machine.Table.Find(sync.GroupId) is null || admission.HasMemory(machine, sync.GroupId, assignedBytes, requester: null)
+                        ? machine.Decide(sync.GroupId, (group, decision) => ClassicRequests.Sync(group, sync, decision))
+                        : new SyncGroupResponse { ErrorCode = ErrorCode.PolicyViolation },
+                // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
+                error => new SyncGroupResponse
+                {
+                    ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error,
+                },
+                timeout: null
+            ));
     }
 
     public async Task<HeartbeatResponse> HeartbeatAsync(HeartbeatRequest request)
@@ -185,18 +193,29 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>Handles OffsetCommit. The caller must have resolved both the name and the id of every topic.</summary>
     public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version, Requester? requester = null) =>
-        _shards.RunAsync(
-            request.GroupId,
-            machine =>
-                HasRoomForOffsets(
-                    machine,
-                    request.GroupId,
-                    request.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex))
-                ) && HasMemory(machine, request.GroupId, AddedBytesOf(request, machine.Table.Find(request.GroupId)?.Offsets), requester)
-                    ? Commit(machine, request, version, requester)
-                    : OffsetCommits.Rejected(request, ErrorCode.PolicyViolation),
-            error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
-            settings.CommitTimeout
+        AdmitAsync(request.GroupId, admission =>
+            _shards.RunAsync(
+                request.GroupId,
+                machine =>
+                    HasRoomForOffsets(
+                        machine,
+                        request.GroupId,
+                        request.Topics.SelectMany(
+                            topic => topic.Partitions,
+                            (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex)
+                        )
+                    )
+                    && admission.HasMemory(
+                        machine,
+                        request.GroupId,
+                        AddedBytesOf(request, machine.Table.Find(request.GroupId)?.Offsets),
+                        requester
+                    )
+                        ? Commit(machine, request, version, requester)
+                        : OffsetCommits.Rejected(request, ErrorCode.PolicyViolation),
+                error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
+                settings.CommitTimeout
+            )
         );
 
     private Decision<OffsetCommitResponse> Commit(
@@ -239,27 +258,31 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex)
         );
         var bytes = request.Topics.SelectMany(topic => topic.Partitions).Sum(one => CommittedOffset.BytesOf(one.CommittedMetadata));
-        return _shards.RunAsync(
-            _shards.PartitionOf(request.GroupId),
-            (machine, log) =>
-            {
-                foreach (var topic in request.Topics)
-                    Offsets.OnCommitting(machine, request.GroupId, topic.Name);
-                return machine.CommitOffsets(
-                    request,
-                    version,
-                    HasRoomForOffsets(machine, request.GroupId, partitions) && HasMemory(machine, request.GroupId, bytes, requester: null)
-                        ? Verify(log.Transactions)
-                        : ErrorCode.PolicyViolation,
-                    topicIdOf,
-                    grant
-                );
-            },
-            error =>
-                TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
-            settings.CommitTimeout,
-            hasOwnBatch: true
-        );
+        return AdmitAsync(request.GroupId, admission => _shards.RunAsync(
+                _shards.PartitionOf(request.GroupId),
+                (machine, log) =>
+                {
+                    foreach (var topic in request.Topics)
+                        Offsets.OnCommitting(machine, request.GroupId, topic.Name);
+                    return machine.CommitOffsets(
+                        request,
+                        version,
+                        HasRoomForOffsets(machine, request.GroupId, partitions)
+                        && admission.HasMemory(machine, request.GroupId, bytes, requester: null)
+                            ? Verify(log.Transactions)
+                            : ErrorCode.PolicyViolation,
+                        topicIdOf,
+                        grant
+                    );
+                },
+                error =>
+                    TransactionalCommits.Rejected(
+                        request,
+                        error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error
+                    ),
+                settings.CommitTimeout,
+                hasOwnBatch: true
+            ));
 
         // A deposed coordinator may name a transaction that its successor has ended. The next marker would then ignore these offsets.
         ErrorCode Verify(TransactionVerification? transactions) =>
@@ -380,18 +403,23 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         Requester? requester = null,
         bool creates = false,
         bool grows = false
-    ) =>
-        _shards.RunAsync<T>(
-            groupId,
-            machine =>
-                (!creates || HasRoomForGroup(machine, groupId))
-                && (!(creates || grows) || HasMemory(machine, groupId, MemberBytes, requester))
-                    ? machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester)
-                    : reject(ErrorCode.PolicyViolation),
-            reject,
-            settings.CommitTimeout,
-            mayWrite: false
-        );
+    )
+    {
+        return creates || grows ? AdmitAsync(groupId, Run) : Run(admission: null);
+
+        Task<T> Run(MemoryAdmission? admission) =>
+            _shards.RunAsync<T>(
+                groupId,
+                machine =>
+                    (!creates || HasRoomForGroup(machine, groupId))
+                    && admission?.HasMemory(machine, groupId, MemberBytes, requester) != false
+                        ? machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester)
+                        : reject(ErrorCode.PolicyViolation),
+                reject,
+                settings.CommitTimeout,
+                mayWrite: false
+            );
+    }
 
     /// <summary>
     /// Runs a command like <see cref="RunAsync"/>, if the limits allow those of its members and offsets that are new. The reply waits
@@ -406,15 +434,20 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         Requester? requester = null
     )
     {
-        return _shards.RunAsync(groupId, Decide, reject, settings.CommitTimeout, mayWrite: false);
+        return AdmitAsync(groupId, admission =>
+            _shards.RunAsync(groupId, machine => Decide(machine, admission), reject, settings.CommitTimeout, mayWrite: false)
+        );
 
-        Decision<T> Decide(GroupStateMachine machine)
+        Decision<T> Decide(GroupStateMachine machine, MemoryAdmission admission)
         {
             var entry = machine.Table.Find(groupId);
             var addedBytes =
                 (members.LongCount(id => (entry?.Group as ClassicGroup)?.Find(id) is null) * MemberBytes)
                 + (offsets.Count(id => entry?.Offsets.Find(id.Topic, id.Partition) is null) * CommittedOffset.BytesOf(""));
-            if (addedBytes > 0 && !(HasRoomForOffsets(machine, groupId, offsets) && HasMemory(machine, groupId, addedBytes, requester)))
+            if (
+                addedBytes > 0
+                && !(HasRoomForOffsets(machine, groupId, offsets) && admission.HasMemory(machine, groupId, addedBytes, requester))
+            )
                 return reject(ErrorCode.PolicyViolation);
             var decided = machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester);
             return entry?.CommitsEndOffset > decided.DependsOnOffset ? decided with { DependsOnOffset = entry.CommitsEndOffset } : decided;
@@ -451,13 +484,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     private bool HasRoomForGroup(GroupStateMachine machine, string groupId) =>
         machine.Table.Find(groupId) is not null || _shards.HasRoom(groupId, LimitKeys.Groups, count: 1, other => other.Table.GroupCounts);
 
-    private bool HasMemory(GroupStateMachine machine, string groupId, long addedBytes, Requester? requester)
+    private Task<T> AdmitAsync<T>(string groupId, Func<MemoryAdmission, Task<T>> run) =>
+        new MemoryAdmission(Eviction, context).RunAsync(groupId, run);
+
+    /// <summary>Returns the usage of the group memory pool, after deleting the idle groups that memory pressure allows.</summary>
+    public async Task<GroupMemoryReport> DescribeMemoryAsync()
     {
-        Eviction.Check();
-        if (machine.Table.Charges?.Admit(groupId, addedBytes, requester?.Caller.Principal) != false)
-            return true;
-        context.OnMemoryShort(groupId);
-        return false;
+        await Eviction.MakeRoomAsync();
+        return new() { UsedBytes = context.Memory?.UsedBytes ?? 0, LimitBytes = context.Memory?.CurrentLimitBytes ?? 0 };
     }
 
     /// <summary>

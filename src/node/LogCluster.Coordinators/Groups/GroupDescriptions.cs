@@ -20,6 +20,7 @@ internal static class GroupDescriptions
                 ProtocolType = group.ListedProtocolType,
                 GroupState = group.StateName,
                 GroupType = request.WantsOwnTypes && group is ClassicGroup { IsRocketMq: true } ? ConsumerProtocol.RocketMq : group.Type,
+                UsedAtMs = request.WantsOwnTypes ? entry.UsedAtMs : 0,
             }
             : null;
 
@@ -89,6 +90,7 @@ internal static class GroupDescriptions
                 .UncommittedOf(decision.Table.Find(group.Id)!, decision.Image)
                 .Where(_ => group.GroupEndOffset > 0)
                 .ToDictionary(one => one.Id, one => one.Then),
+            HoleCounts = DeletedHoles.Of(decision.Table.Find(group.Id)!, decision.Image),
             FetchedAtMs = group.FirstFetch?.WallClockMs,
             ResetAtMs = decision.Table.Resets.LastChangeMsOf(group.Id),
         };

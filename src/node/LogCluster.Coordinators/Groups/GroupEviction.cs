@@ -8,7 +8,8 @@ namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
 /// Deletes idle groups when the node's group memory pool runs low. A round collects the candidates of all shards, and deletes them until
-/// the pool is below its target: first the groups that never committed, then the longest idle. Thread-safe.
+/// the pool is below its target. Groups that never committed come first, then the longest idle offsets, and last the groups without
+/// commits that may only be restarting. Thread-safe.
 /// </summary>
 internal sealed class GroupEviction(
     CoordinatorShards<GroupStateMachine> shards,
@@ -25,40 +26,60 @@ internal sealed class GroupEviction(
     /// <summary>The pause after a round that found too few candidates. Each round reads all groups.</summary>
     private const int FutilePauseMs = 30_000;
 
+    /// <summary>The pause after such a round for a request that would otherwise be rejected.</summary>
+    private const int UrgentPauseMs = 1_000;
+
     private static int GroupsPerCommandMax => Knob.Of(200);
 
-    private long _nextRoundMs = long.MinValue;
+    private readonly Lock _lock = new();
+
+    /// <summary>The running round; null between rounds.</summary>
+    private TaskCompletionSource? _round;
+
+    /// <summary>When the last round ended, if it found too few candidates.</summary>
+    private long? _futileAtMs;
 
     /// <summary>Starts a round if memory is short and none is running. Cheap enough for every request.</summary>
-    public void Check()
+    public void Check() => _ = StartOrJoin(FutilePauseMs);
+
+    /// <summary>Completes when a round has freed the memory that can be freed now, or at once if memory is not short.</summary>
+    public Task MakeRoomAsync() => StartOrJoin(UrgentPauseMs);
+
+    private Task StartOrJoin(int pauseMs)
     {
         if (context.Memory is not { } pool || ExcessOf(pool, PressurePercent) <= 0)
-            return;
-        var dueMs = Volatile.Read(ref _nextRoundMs);
-        if (time.MonotonicMs() < dueMs)
-            return;
-        if (Interlocked.CompareExchange(ref _nextRoundMs, long.MaxValue, dueMs) == dueMs)
-            _ = RunAsync(pool);
+            return Task.CompletedTask;
+        TaskCompletionSource round;
+        lock (_lock)
+        {
+            if (_round is not null || time.MonotonicMs() - _futileAtMs < pauseMs)
+                return _round?.Task ?? Task.CompletedTask;
+            _round = round = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        }
+
+        _ = RunAsync(pool, round);
+        return round.Task;
     }
 
     private static long ExcessOf(MemoryBudget pool, int percent) => pool.UsedBytes - (pool.CurrentLimitBytes / 100 * percent);
 
-    private async Task RunAsync(MemoryBudget pool)
+    private async Task RunAsync(MemoryBudget pool, TaskCompletionSource round)
     {
+        var isFutile = true;
         try
         {
             var (_, idle) = await shards.ListAsync(machine => machine.ListIdle(), settings.CommitTimeout);
             var (selected, excess) = (new List<string>(), ExcessOf(pool, TargetPercent));
-            foreach (
-                var group in idle.OrderBy(group => group.HasOffsets).ThenByDescending(group => group.IdleMs).TakeWhile(_ => excess > 0)
-            )
+            foreach (var group in idle.OrderBy(RankOf).ThenByDescending(group => group.IdleMs).TakeWhile(_ => excess > 0))
             {
                 selected.Add(group.Id);
                 excess -= group.Bytes;
             }
 
             var evicted = await selected.GroupBy(shards.PartitionOf).Select(own => EvictAsync(own.Key, own)).InOrderAsync();
-            if (evicted.SelectMany(groups => groups).OrderByDescending(group => group.IdleMs).ToList() is [_, ..] all)
+            var all = evicted.SelectMany(groups => groups).OrderByDescending(group => group.IdleMs).ToList();
+            isFutile = all.Count == 0 || (excess > 0 && ExcessOf(pool, PressurePercent) > 0);
+            if (all.Count > 0)
                 context.OnEvicted(all);
         }
         catch (Exception e)
@@ -67,9 +88,16 @@ internal sealed class GroupEviction(
         }
         finally
         {
-            Volatile.Write(ref _nextRoundMs, time.MonotonicMs() + (ExcessOf(pool, PressurePercent) > 0 ? FutilePauseMs : 0));
+            lock (_lock)
+                (_round, _futileAtMs) = (null, isFutile ? time.MonotonicMs() : null);
+            round.SetResult();
         }
     }
+
+    private static int RankOf(IdleGroup group) =>
+        group.HasOffsets ? 1
+        : group.IdleMs >= OffsetExpiry.BriefRetentionMs ? 0
+        : 2;
 
     private async Task<List<IdleGroup>> EvictAsync(int partition, IEnumerable<string> groupIds)
     {

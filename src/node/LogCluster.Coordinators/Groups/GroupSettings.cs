@@ -51,7 +51,7 @@ public sealed record GroupSettings
             SessionTimeoutMaxMs = config.GroupMaxSessionTimeoutMs,
             InitialRebalanceDelayMs = config.GroupInitialRebalanceDelayMs,
             OffsetMetadataLengthMax = config.OffsetMetadataMaxBytes,
-            OffsetsRetentionMs = config.IsGiven("offsets.retention.minutes") ? config.OffsetsRetentionMinutes * 60_000L : null,
+            OffsetsRetentionMs = config.OffsetsRetentionMinutes == int.MaxValue ? null : config.OffsetsRetentionMinutes * 60_000L,
             RetentionCheckIntervalMs = config.OffsetsRetentionCheckIntervalMs,
             CommitTimeout = config.OffsetsCommitTimeout,
         };

@@ -175,14 +175,15 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics> topics,
         bool requireStable,
         string? memberId,
-        int memberEpoch
+        int memberEpoch,
+        string? client
     )
     {
         var entry = _table.Find(groupId);
         if (entry?.Group?.ValidateFetch(memberId, memberEpoch) is { } error and not ErrorCode.None)
             return DecisionFor(entry).Reply(new StoredOffsets(new() { GroupId = groupId, ErrorCode = error }));
         var decision = NewDecision(OffsetsEndOf(entry));
-        return decision.Reply(OffsetFetches.Read(groupId, entry, topics, requireStable, decision));
+        return decision.Reply(OffsetFetches.Read(groupId, entry, topics, requireStable, client, decision));
     }
 
     /// <summary>Lists a group's offsets, and caches the result if its records are below the high watermark.</summary>
@@ -216,6 +217,26 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 FirstRead.Write(entry, topic, own, decision);
         }
 
+        return decision.Reply(ErrorCode.None);
+    }
+
+    /// <inheritdoc cref="FirstRead.WriteStarts"/>
+    public Decision<ErrorCode> RecordStarts(string groupId, TopicImage topic, Dictionary<int, long> starts)
+    {
+        var entry = _table.Find(groupId);
+        var decision = DecisionFor(entry);
+        if (entry is not null)
+            FirstRead.WriteStarts(entry, topic, starts, decision);
+        return decision.Reply(ErrorCode.None);
+    }
+
+    /// <inheritdoc cref="DeletedHoles.Write"/>
+    public Decision<ErrorCode> RecordHoles(string groupId, IReadOnlyDictionary<TopicPartition, DeletedHoles> holes)
+    {
+        var entry = _table.Find(groupId);
+        var decision = DecisionFor(entry);
+        if (entry is not null && decision.Image.IsFinalizedAt(ReleaseLevel.V013))
+            DeletedHoles.Write(entry, holes, decision);
         return decision.Reply(ErrorCode.None);
     }
 
@@ -283,12 +304,12 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 one.Offset.Metadata,
                 entry.Group is ClassicGroup { IsRocketMq: true }
             );
-        // A restored topic has no first reads, so the position in a partition that was empty then is saved like a commit.
+        // A restored topic has no first reads, so the position in a partition without a commit is saved like a commit.
         var uncommitted =
             from entry in _table.MarkerEndOffset > markerOffset ? _table.All : []
             where entry.MarkerEndOffset > markerOffset && entry.Group is { GroupEndOffset: > 0 }
             from one in FirstRead.UncommittedOf(entry, context.Image)
-            where one.Then.IsEmpty
+            where one.Then.IsEmpty && (entry.HasCommitted || !entry.FirstReads[one.Id.Topic].IsInferred)
             select new GroupPosition(entry.Id, one.Id, one.TopicId, one.Then.End, "", entry.Group is ClassicGroup { IsRocketMq: true });
         return new ShardPositions([.. positions, .. uncommitted], _table.MarkerEndOffset);
     }

@@ -167,7 +167,7 @@ internal sealed class GroupTable
     {
         var entry = GetOrAdd(key.GroupId);
         Listings.Remove(entry.Id);
-        entry.CommitsEndOffset = record.Offset + 1;
+        (entry.CommitsEndOffset, entry.HasOffsetRecords) = (record.Offset + 1, true);
         if (value is null)
         {
             if (entry.Offsets.Remove(key.Topic, key.Partition))
@@ -181,6 +181,7 @@ internal sealed class GroupTable
         // A commit by a non-member creates a simple group, which only has offsets.
         entry.Group ??= new ClassicGroup(key.GroupId);
         var offset = CommittedOffset.From(value, record.Offset);
+        entry.UsedAtMs = Math.Max(entry.UsedAtMs, offset.CommitTimestampMs);
         if (record.IsPending)
         {
             Pending.Add(record.TransactionalProducerId, key, offset);
@@ -226,6 +227,7 @@ internal sealed class GroupTable
             var group = Find(groupId)?.Group as ClassicGroup ?? Put(new ClassicGroup(groupId), record);
             group.Apply(value);
             group.GroupEndOffset = record.Offset + 1;
+            _groups[groupId].OnGroupRecord(record.TimestampMs);
         }
         else if (Find(groupId)?.Group is ClassicGroup group)
         {
@@ -255,6 +257,7 @@ internal sealed class GroupTable
             Remove(group, record);
         else
             group.Apply(key, value);
+        Find(groupId)?.OnGroupRecord(record.TimestampMs);
         if (Charges is not null)
             group.CountRecord(record);
         Measure(groupId);
@@ -328,6 +331,17 @@ internal sealed class GroupEntry(string id)
 
     public bool HasPositions => !Offsets.IsEmpty || !FirstReads.IsEmpty;
 
+    /// <summary>Whether the group has committed offsets, or had some in a topic that was deleted.</summary>
+    public bool HasCommitted => !Offsets.IsEmpty || FirstReads.Values.Any(static read => read.ReplacesCommits);
+
+    /// <summary>Whether the log contains a commit of the group, or the tombstone of one.</summary>
+    public bool HasOffsetRecords { get; set; }
+
+    public GroupPresence Presence { get; private set; } = GroupPresence.None;
+
+    /// <summary>The wall-clock time of the group's last commit or membership change.</summary>
+    public long UsedAtMs { get; set; }
+
     /// <summary>The log offset after the group's last offset commit or first read.</summary>
     public long CommitsEndOffset { get; set; }
 
@@ -345,6 +359,10 @@ internal sealed class GroupEntry(string id)
 
     public static long EmptyBytesOf(string groupId) => 800 + (4L * groupId.Length);
 
+    /// <summary>Called after a record of the group's members or assignment was applied.</summary>
+    public void OnGroupRecord(long timestampMs) =>
+        (Presence, UsedAtMs) = (Presence.After(Group?.IsEmpty != false, timestampMs), Math.Max(UsedAtMs, timestampMs));
+
     /// <summary>
     /// Returns whether a partition exists and has no commit. A negative offset counts as a commit: kafkajs resets a group that way.
     /// </summary>
@@ -358,8 +376,8 @@ internal sealed class GroupEntry(string id)
     /// <summary>Stores the first read of a topic; null removes it.</summary>
     public void SetFirstRead(string topic, FirstRead? read)
     {
-        _firstReadBytes -= FirstReads.TryGetValue(topic, out var former) ? FirstRead.BytesOf(topic, former.Partitions.Length) : 0;
-        _firstReadBytes += read is null ? 0 : FirstRead.BytesOf(topic, read.Partitions.Length);
+        _firstReadBytes -= FirstReads.TryGetValue(topic, out var former) ? former.SizeBytesIn(topic) : 0;
+        _firstReadBytes += read?.SizeBytesIn(topic) ?? 0;
         FirstReads = read is null ? FirstReads.Remove(topic) : FirstReads.SetItem(topic, read);
     }
 }

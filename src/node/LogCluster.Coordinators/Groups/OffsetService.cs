@@ -14,7 +14,8 @@ namespace LogCluster.Coordinators.Groups;
 /// <para>
 /// A consumer that gets no offset, or an offset outside the log, applies its reset policy, which by default skips the backlog. So
 /// <see cref="FetchAsync"/> returns the log start offset in place of a commit that retention has overtaken, and in partitions whose
-/// records all arrived after the group's <see cref="FirstRead"/>. <see cref="ListAsync"/>, which tools use, returns what is stored.
+/// records all arrived after the group's <see cref="FirstRead"/>. Elsewhere it returns the position that <see cref="StartInference"/> has
+/// found. <see cref="ListAsync"/>, which tools use, returns what is stored.
 /// </para>
 /// </summary>
 public sealed class OffsetService
@@ -22,31 +23,38 @@ public sealed class OffsetService
     private readonly CoordinatorShards<GroupStateMachine> _shards;
     private readonly GroupSettings _settings;
     private readonly IGroupContext _context;
+    private readonly StartInference? _starts;
 
     /// <summary>The first reads that commits have started and that are not yet stored.</summary>
     private readonly ConcurrentDictionary<(string Group, Uuid TopicId), bool> _recording = new();
 
-    internal OffsetService(CoordinatorShards<GroupStateMachine> shards, GroupSettings settings, IGroupContext context) =>
+    internal OffsetService(CoordinatorShards<GroupStateMachine> shards, GroupSettings settings, IGroupContext context, TimeProvider time)
+    {
         (_shards, _settings, _context) = (shards, settings, context);
+        if (context.Logs is { } logs)
+            _starts = new(logs, groupId => shards.Find(groupId) is not null, RecordStartsAsync, time);
+    }
 
     /// <summary>Returns the offsets at which a group continues in these partitions; -1 where its consumers decide.</summary>
     /// <param name="topics">The topics with their names and known ids.</param>
     /// <param name="requireStable">
     /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot guarantee that.
     /// </param>
+    /// <param name="client">The client id and host of a Kafka client, which identify its requests to the partition leaders.</param>
     public async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
         string groupId,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics> topics,
         bool requireStable,
         string? memberId = null,
-        int memberEpoch = -1
+        int memberEpoch = -1,
+        string? client = null
     )
     {
         if (requireStable && _shards.Find(groupId)?.Log.MayBeDeposed == true)
             return Rejected(ErrorCode.CoordinatorLoadInProgress).Response;
         var stored = await _shards.RunAsync(
             groupId,
-            machine => machine.FetchOffsets(groupId, topics, requireStable, memberId, memberEpoch),
+            machine => machine.FetchOffsets(groupId, topics, requireStable, memberId, memberEpoch, client),
             Rejected,
             _settings.CommitTimeout,
             mayWrite: false
@@ -67,6 +75,9 @@ public sealed class OffsetService
 
         await offering;
         await recording;
+        var unplaced = stored.Unplaced.FindAll(static one => one.Result.CommittedOffset < 0);
+        if (unplaced.Count > 0 && _context.Image.IsFinalizedAt(ReleaseLevel.V013))
+            _ = InferStartsAsync(groupId, client!, unplaced.ConvertAll(static one => (one.Topic, one.Result.PartitionIndex)));
         return stored.Response;
 
         StoredOffsets Rejected(ErrorCode error) => new(new() { GroupId = groupId, ErrorCode = Retriable(error) });
@@ -92,6 +103,10 @@ public sealed class OffsetService
                 mayWrite: false
             );
     }
+
+    /// <summary>Stores the holes above a group's overtaken commits. After a failure, the caller's next sample retries.</summary>
+    public Task<ErrorCode> RecordHolesAsync(string groupId, IReadOnlyDictionary<TopicPartition, DeletedHoles> holes) =>
+        _shards.RunAsync(groupId, machine => machine.RecordHoles(groupId, holes), static error => error, _settings.CommitTimeout);
 
     /// <summary>
     /// Starts recording the first read of a topic for which a consumer commits, unless it is stored. This covers consumers that assign
@@ -136,11 +151,27 @@ public sealed class OffsetService
         foreach (var (partition, now) in partitions.Zip(await logs.FindRangesAsync(partitions.ConvertAll(one => one.Id))))
         {
             // Without a leader, as in a partition that was just added, the earlier start offset skips nothing either.
-            var start = (now ?? partition.Then).Start;
-            if (_settings.Rules.HasOnlyNewRecords(start, partition.Then.End) && !(partition.RequiresRecords && now is { IsEmpty: true }))
-                partition.Result.CommittedOffset = start;
+            var (then, start) = (partition.Then, (now ?? partition.Then).Start);
+            var position = then.IsEmpty ? Math.Max(start, then.End) : start;
+            if (_settings.Rules.HasOnlyNewRecords(position, then.End) && !(partition.RequiresRecords && now?.End <= position))
+                partition.Result.CommittedOffset = position;
         }
     }
+
+    private async Task InferStartsAsync(string groupId, string client, List<(TopicImage Topic, int Index)> partitions)
+    {
+        try
+        {
+            await _starts!.RunAsync(groupId, client, partitions);
+        }
+        catch (Exception e)
+        {
+            _context.OnFailure(_shards.PartitionOf(groupId), e);
+        }
+    }
+
+    private Task RecordStartsAsync(string groupId, TopicImage topic, Dictionary<int, long> starts) =>
+        _shards.RunAsync(groupId, machine => machine.RecordStarts(groupId, topic, starts), static error => error, _settings.CommitTimeout);
 
     /// <summary>Stores the current offsets of topics as a group's first reads. After a failure, its next fetch or commit retries.</summary>
     private async Task RecordFirstReadsAsync(string groupId, List<TopicImage> topics, ILogRanges logs)

@@ -35,7 +35,7 @@ internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)
         {
             if (entry.Group is not { IsEmpty: false } group || SubscriptionOf(entry).Where(restored.Contains).ToList() is not [_, ..] read)
                 continue;
-            var hasCommits = entry.CommitsEndOffset > 0;
+            var hasCommits = entry.HasOffsetRecords || entry.HasCommitted;
             // A RocketMQ consumer without offsets, such as a broadcasting one, restarts at the first record and skips nothing.
             if (!hasCommits && group is ClassicGroup { IsRocketMq: true })
                 continue;

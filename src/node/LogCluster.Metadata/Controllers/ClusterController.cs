@@ -23,6 +23,7 @@ public sealed class ClusterController : IStateMachine
     private readonly BrokerSupervisor _brokers;
     private readonly PeriodicElections _elections;
     private MutationQuotas? _mutations;
+    private HostTimers? _timers;
     private short _metadataVersion = MetadataVersions.Newest;
 
     /// <summary>Creates a controller with an empty metadata image.</summary>
@@ -75,6 +76,7 @@ public sealed class ClusterController : IStateMachine
     {
         if (FeatureLevels.FaultOf(Image.AllLevels) is { } fault)
             throw fault;
+        _timers = timers;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
         _mutations = new MutationQuotas(() => (_state.Image, _state.Defaults.Config, timers.ElapsedMs));
@@ -153,9 +155,10 @@ public sealed class ClusterController : IStateMachine
         Caller? caller = null,
         bool isOfNode = false
     ) =>
-        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode).Decide(
-            request
-        );
+        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode)
+        {
+            WallClockMs = _timers?.WallClockMs ?? 0,
+        }.Decide(request);
 
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) =>
         new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);

@@ -27,6 +27,9 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     /// <summary>Whether the request copies a topic of a standby's source.</summary>
     public bool IsOfStandby { get; init; }
 
+    /// <summary>The <see cref="TopicImage.CreatedAtMs"/> of the new topics.</summary>
+    public long WallClockMs { get; init; }
+
     public MetadataDecision<CreateTopicsResponse> Decide(CreateTopicsRequest request)
     {
         // Sorting the names of all topics would cost each request milliseconds.
@@ -60,6 +63,11 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
         return new(response, _records);
     }
+
+    private long CreationTimeOf(CreateTopicsRequest.CreatableTopic topic) =>
+        _image.IsFinalizedAt(ReleaseLevel.V013) && !topic.Configs.Exists(one => one.Name == MetadataImage.RestoreIncompleteKey)
+            ? WallClockMs
+            : 0;
 
     private CreateTopicsResponse.CreatableTopicResult Create(CreateTopicsRequest.CreatableTopic topic, bool validateOnly)
     {
@@ -127,6 +135,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
                     Name = topic.Name,
                     TopicId = id,
                     IsPlaceholder = topic.IsPlaceholder,
+                    CreatedAtMs = CreationTimeOf(topic),
                 },
                 .. settings,
                 .. partitions,

@@ -146,6 +146,12 @@ public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<
     /// Whether the topic was auto-created under the name of an AMQP queue's topic. That queue may adopt it while it is unused.
     /// </summary>
     public bool IsPlaceholder { get; init; }
+
+    /// <summary>
+    /// The wall-clock time at which the controller created the topic, so that all its records are newer. It is 0 for a restored topic, a
+    /// standby's copy, and a topic from before <c>logcluster.version</c> 4.
+    /// </summary>
+    public long CreatedAtMs { get; init; }
 }
 
 /// <summary>Identifies a resource with dynamic configuration, such as a topic or a broker. The type codes are Kafka's.</summary>

@@ -95,6 +95,7 @@ public sealed class MetadataImageBuilder
                         new TopicImage(topic.Name, topic.TopicId, ImmutableSortedDictionary<int, PartitionImage>.Empty)
                         {
                             IsPlaceholder = topic.IsPlaceholder,
+                            CreatedAtMs = topic.CreatedAtMs,
                         }
                     ),
                     TopicNamesById = _image.TopicNamesById.SetItem(topic.TopicId, topic.Name),

@@ -44,6 +44,7 @@ public static class MetadataImageRecords
                 Name = topic.Name,
                 TopicId = topic.Id,
                 IsPlaceholder = topic.IsPlaceholder,
+                CreatedAtMs = topic.CreatedAtMs,
             };
             foreach (var (index, partition) in topic.Partitions)
                 yield return Partition(topic.Id, index, partition);

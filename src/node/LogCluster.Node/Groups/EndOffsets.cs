@@ -36,11 +36,12 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
     }
 
     /// <summary>
-    /// Counts the records from each position to an end offset; see <see cref="RecordCounter"/>. Older leaders return no result.
+    /// Counts the records from each position to an end offset, including deleted records; see <see cref="RecordCounter"/>. Older leaders
+    /// return no result.
     /// </summary>
     public async Task<Dictionary<LogPosition, long>> CountAsync(
         IEnumerable<LogPosition> asked,
-        Func<TopicPartition, long> endOf,
+        Func<LogPosition, long> endOf,
         TimeProvider time
     )
     {
@@ -54,7 +55,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
                     led.SelectMany(id => byPartition[id]),
                     OffsetQuery.Earliest,
                     answer => answer.RecordCount,
-                    extend: (_, id, one) => one.UpToOffset = endOf(id)
+                    extend: (_, id, one) => one.UpToOffset = endOf(new(id, one.FromOffset))
                 )
         );
         return found.Where(one => one.Item2 >= 0).ToDictionary();
@@ -66,7 +67,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
             [
                 .. from partition in LedHere(led)
                 from position in byPartition[partition.TopicPartition]
-                select (position, counter.Count(partition, position.Offset, endOf(position.Partition))),
+                select (position, counter.CountWithDeleted(partition, position.Offset, endOf(position))),
             ];
         }
     }

@@ -39,14 +39,25 @@ public static partial class GroupEvents
 
     public static void ReportEvicted(this ILogger logger, IReadOnlyList<IdleGroup> groups)
     {
-        if (logger.IsEnabled(LogLevel.Warning))
+        var byKind = groups.ToLookup(group => group.HasOffsets);
+        if (byKind[true].ToList() is [.., var last] committed && logger.IsEnabled(LogLevel.Warning))
             LogGroupsEvicted(
                 logger,
-                groups.Count,
-                new Duration(TimeSpan.FromMilliseconds(groups[^1].IdleMs)),
-                NamesOf([.. groups.Select(group => group.Id)])
+                committed.Count,
+                new Duration(TimeSpan.FromMilliseconds(last.IdleMs)),
+                NamesOf(committed.ConvertAll(group => group.Id))
             );
+        if (byKind[false].ToList() is [_, ..] others && logger.IsEnabled(LogLevel.Information))
+            LogUncommittedGroupsEvicted(logger, others.Count, NamesOf(others.ConvertAll(group => group.Id)));
     }
+
+    [LoggerMessage(
+        EventId = EventIds.UncommittedGroupsEvicted,
+        Level = LogLevel.Information,
+        Message = "Deleted {Count} groups without members that never committed an offset, because the group memory pool is nearly full: "
+            + "{Names}"
+    )]
+    private static partial void LogUncommittedGroupsEvicted(ILogger logger, int count, string names);
 
     [LoggerMessage(
         EventId = EventIds.GroupsEvicted,

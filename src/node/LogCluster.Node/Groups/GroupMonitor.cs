@@ -102,7 +102,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
         _sampler = sampler;
         while (await _stop.DelayAsync(TimeSpan.FromMilliseconds(windowMs / GroupMemory.SamplesPerWindow)) != WaitOutcome.Closed)
         {
-            if (await groups.ListGroupsAsync(new()) is { ErrorCode: ErrorCode.None } listed)
+            if (await groups.ListGroupsAsync(GroupRanking.Request()) is { ErrorCode: ErrorCode.None } listed)
                 await JudgeAsync(listed, sampler);
         }
     }
@@ -114,10 +114,11 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
         var groupIds = listed.Groups.ConvertAll(group => group.GroupId);
         lock (_lock)
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
-        _lags.KeepOnly(groupIds);
+        var ranked = GroupRanking.Rank(listed.Groups);
+        _lags.KeepOnly(ranked.Select(group => group.GroupId));
         sampler.KeepOnly(groupIds);
-        var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.GroupState != "Empty")));
-        var statuses = resting.ConvertAll(groupId => (Group: groupId, Condition: Condition.Stopped));
+        var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.HasMembers())));
+        var statuses = resting.ToDictionary(groupId => groupId, _turns.ConditionOf, StringComparer.Ordinal);
         foreach (var some in sampled.Chunk(GroupsPerStep))
         {
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
@@ -125,19 +126,13 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
                 _lags.Add(sample);
                 var condition = GroupEvaluator.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
                 _turns.OnJudged(sample.Group, condition);
-                statuses.Add((sample.Group, condition));
+                statuses[sample.Group] = condition;
             }
         }
 
         if (_turns.IsWindowOver)
             sampler.ForgetUnused();
-        Statuses =
-        [
-            .. statuses
-                .OrderByDescending(status => status.Condition)
-                .ThenBy(status => status.Group, StringComparer.Ordinal)
-                .Take(statusesMax),
-        ];
+        Statuses = GroupRanking.SelectStatuses(ranked, statuses, statusesMax);
     }
 
     /// <summary>

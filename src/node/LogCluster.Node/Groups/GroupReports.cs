@@ -33,13 +33,17 @@ public sealed class GroupReports
 
     /// <summary>Samples the groups for the metrics; null while groups are being loaded.</summary>
     public async Task<GroupStats?> FiguresAsync(int groupsMax) =>
-        await ListAsync() is { ErrorCode: ErrorCode.None, Groups: var listed }
+        await _groups.ListGroupsAsync(GroupRanking.Request()) is { ErrorCode: ErrorCode.None, Groups: var listed }
             ? new(
-                listed.CountBy(group => (group.GroupState, group.GroupType)).ToDictionary(),
-                await _sampler.SampleAsync(listed.Take(groupsMax).Select(group => group.GroupId), (_, _) => true)
+                listed
+                    .CountBy(group => (group.GroupState, group.GroupType == ConsumerProtocol.RocketMq ? "classic" : group.GroupType))
+                    .ToDictionary(),
+                await _sampler.SampleAsync(GroupRanking.Rank(listed).Take(groupsMax).Select(group => group.GroupId), (_, _) => true)
             )
             : null;
 }
 
-/// <summary>The number of this node's groups by state and type, with samples of the first groups in id order.</summary>
+/// <summary>
+/// The number of this node's groups by state and type, with samples of the first groups in the <see cref="GroupRanking"/>.
+/// </summary>
 public sealed record GroupStats(IReadOnlyDictionary<(string State, string Type), int> States, IReadOnlyList<GroupSample> Samples);

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -94,6 +95,7 @@ public sealed class GroupSampler(
             ),
             logs
         );
+        await found.Zip(samples, RecordHolesAsync).InOrderAsync();
         var records = await FindRecordsAsync(
             samples
                 .SelectMany(group => group.Partitions.Where(partition => needsRecord(group.Group, partition)))
@@ -108,15 +110,49 @@ public sealed class GroupSampler(
                 : partition;
     }
 
-    /// <summary>Corrects the lags, which are offset differences so far, to the number of records.</summary>
+    /// <summary>Corrects the lags and losses, which are offset differences so far, to the number of records.</summary>
     private async Task<List<GroupSample>> CountAsync(List<GroupSample> samples, IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs)
     {
-        var positions = samples.SelectMany(group => group.Partitions).Select(PositionOf).OfType<LogPosition>();
-        var counts = await ends.CountAsync(positions, id => logs[id].End, time);
+        var all = samples.SelectMany(group => group.Partitions).ToList();
+        var unread = await ends.CountAsync(all.Select(PositionOf).OfType<LogPosition>(), from => logs[from.Partition].End, time);
+        var missed = await ends.CountAsync(all.Select(MissedFrom).OfType<LogPosition>(), from => logs[from.Partition].Start, time);
+        var jumps = all.Where(one => one.Lag.Skipped is not null).ToLookup(one => SkippedFrom(one)!, one => one.Lag.Skipped!.EndOffset);
+        var skipped = await ends.CountAsync(jumps.Select(same => same.Key), from => jumps[from].Max(), time);
         return samples.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(Counted)] });
 
-        PartitionSample Counted(PartitionSample partition) =>
-            PositionOf(partition) is { } position && counts.TryGetValue(position, out var count) ? partition.AtMost(count) : partition;
+        PartitionSample Counted(PartitionSample partition)
+        {
+            var lag = partition.Lag.WithLossesAtMost(CountOf(missed, MissedFrom(partition)), CountOf(skipped, SkippedFrom(partition)));
+            var counted = partition with { Lag = lag };
+            return CountOf(unread, PositionOf(partition)) is { } count ? counted.AtMost(count) : counted;
+        }
+
+        static long? CountOf(Dictionary<LogPosition, long> counts, LogPosition? from) =>
+            from is not null && counts.TryGetValue(from, out var count) ? count : null;
+
+        static LogPosition? MissedFrom(PartitionSample one) =>
+            one.Lag is { MissedCount: > 0, Committed: { } committed } ? new(one.Id, committed) : null;
+
+        static LogPosition? SkippedFrom(PartitionSample one) => one.Lag.Skipped is { } jump ? new(one.Id, jump.FromOffset) : null;
+    }
+
+    /// <summary>
+    /// Stores the holes that a group would seem to have missed after a restart of their leader. Retention keeps adding markers to them, so
+    /// a count is stored only if it excludes a loss, or if it has doubled and exceeds the loss.
+    /// </summary>
+    private Task<ErrorCode> RecordHolesAsync(GroupPositions group, GroupSample sample)
+    {
+        var holes = (
+            from one in sample.Partitions
+            where @group.States is null && one.LogStartOffset - one.Lag.Committed > 1
+            let count = one.LogStartOffset - one.Lag.Committed!.Value - one.Lag.MissedCount
+            let stored = @group.Summary.HoleCounts.GetValueOrDefault(one.Id)
+            where
+                one.Lag.Records is not null
+                && (one.Lag.MissedCount == 0 ? count > stored : count > Math.Max(one.Lag.MissedCount, 2 * stored))
+            select (one.Id, new DeletedHoles(one.Lag.Committed!.Value, count))
+        ).ToDictionary();
+        return holes.Count == 0 ? Task.FromResult(ErrorCode.None) : groups.Offsets.RecordHolesAsync(group.Id, holes);
     }
 
     /// <summary>Forgets the members' positions of all groups except these.</summary>
@@ -208,6 +244,8 @@ public sealed class GroupSampler(
                 var committed = state?.StartOffset ?? Summary.Offsets.GetValueOrDefault(id, -1);
                 var (assumed, skipped) = resets.GetValueOrDefault(id);
                 var lag = PartitionLag.Of(id, committed < 0 ? null : committed, log?.Start, log?.End, assumed) with { Skipped = skipped };
+                if (Summary.HoleCounts.TryGetValue(id, out var holeCount) && lag.MissedCount >= holeCount)
+                    lag = lag.WithLossesAtMost(lag.MissedCount - holeCount, skippedCount: null);
                 return new(lag.Without(state?.DoneCount ?? 0), log?.Start ?? -1, log?.StableEnd ?? -1)
                 {
                     WaitingCount = state is null ? null : state.Notes?.Waiting ?? 0,

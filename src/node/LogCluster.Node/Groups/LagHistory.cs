@@ -14,6 +14,7 @@ internal sealed class LagHistory
     private const long KeptMs = 3 * 3_600_000;
 
     private readonly Dictionary<string, (HashSet<string> Topics, List<GroupNotes.Lag> Samples)> _byGroup = new(StringComparer.Ordinal);
+    private HashSet<string> _selected = [];
 
     public void Add(GroupSample sample)
     {
@@ -22,8 +23,9 @@ internal sealed class LagHistory
             return;
         lock (_byGroup)
         {
-            if (!_byGroup.TryGetValue(sample.Group, out var known) && _byGroup.Count == GroupsMax)
+            if (!_selected.Contains(sample.Group))
                 return;
+            var known = _byGroup.GetValueOrDefault(sample.Group);
             var topics = lags.Select(lag => lag.Partition.Topic).ToHashSet(StringComparer.Ordinal);
             // The history starts again when a topic leaves, because the old totals contain it.
             var samples = known.Topics?.IsSubsetOf(topics) == true ? known.Samples : [];
@@ -51,9 +53,13 @@ internal sealed class LagHistory
             return _byGroup.TryGetValue(group, out var known) && known.Topics.All(isVisible) ? [.. known.Samples] : [];
     }
 
+    /// <summary>Selects the groups that have a history: the first of these, up to the limit.</summary>
     public void KeepOnly(IEnumerable<string> groups)
     {
         lock (_byGroup)
-            _byGroup.Keys.Except(groups, StringComparer.Ordinal).ToList().ForEach(gone => _byGroup.Remove(gone));
+        {
+            _selected = groups.Take(GroupsMax).ToHashSet(StringComparer.Ordinal);
+            _byGroup.Keys.Except(_selected, StringComparer.Ordinal).ToList().ForEach(gone => _byGroup.Remove(gone));
+        }
     }
 }

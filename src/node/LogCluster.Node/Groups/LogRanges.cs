@@ -6,7 +6,7 @@ using LogCluster.Node.Partitions;
 namespace LogCluster.Node.Groups;
 
 /// <summary>Looks up partition offsets for OffsetFetch. Partitions that this node leads cost no request. Thread-safe.</summary>
-public sealed class LogRanges(PartitionTable partitions, LeaderRouter router) : ILogRanges
+public sealed class LogRanges(PartitionTable partitions, LeaderRouter router, TimeProvider time) : ILogRanges
 {
     private readonly EndOffsets _ends = new(partitions, router);
 
@@ -35,5 +35,12 @@ public sealed class LogRanges(PartitionTable partitions, LeaderRouter router) : 
     {
         var found = await _ends.FindAsync(asked);
         return [.. asked.Select(id => found.TryGetValue(id, out var log) ? new LogRange(log.Start, log.End) : (LogRange?)null)];
+    }
+
+    public async Task<ConsumerStart?[]> FindConsumerStartsAsync(List<TopicPartition> asked, string client, long sinceMonotonicMs)
+    {
+        var found = await _ends.FindAsync(asked, new(asked.ToHashSet(), time.MonotonicMs()));
+        var ageMsMax = time.MonotonicMs() - sinceMonotonicMs;
+        return [.. asked.Select(id => ResetLookups.StartOf(found.GetValueOrDefault(id)?.Resets ?? [], client, ageMsMax))];
     }
 }

@@ -14,6 +14,10 @@ namespace LogCluster.Node.Groups;
 /// records: those of open transactions, in tiered storage, or beyond the work limit. The result is therefore an upper bound, which later
 /// calls improve.
 /// </para>
+/// <para>
+/// The counts outlive the deletion of their records, together with the longest holes, which are runs of offsets without a record. They
+/// bound the number of records that a group has missed. They are not persisted.
+/// </para>
 /// </summary>
 /// <param name="readsMax">The number of reads, of a few kilobytes each, after which each range gets only one small slice.</param>
 public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
@@ -22,6 +26,8 @@ public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
     private const int BatchesPerRange = 256;
 
     private const int RangesMax = 64;
+
+    private const int HolesMax = 64;
 
     /// <summary>Limits the work on a slow disk.</summary>
     private static readonly TimeSpan TimeMax = TimeSpan.FromMilliseconds(50);
@@ -54,29 +60,58 @@ public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
         {
             // A truncation or a compaction changes the counts.
             var version = (partition.Leadership.Epoch, log.CompactedOffset, log.View.Mark.EndOffset);
-            known.Ranges.RemoveAll(range => known.Version != version || range.To <= log.LogStartOffset);
+            if (known.Version != version)
+            {
+                known.Ranges.RemoveAll(range => range.To > log.LogStartOffset);
+                // Only a change of the leader can replace a hole with records.
+                known.Holes.RemoveAll(hole => known.Version.Epoch != version.Epoch && hole.To > log.LogStartOffset);
+            }
+
             known.Version = version;
-            var count = (offset - fromOffset) + Count(partition, known.Ranges, offset, end) + (toOffset - end);
+            var count = (offset - fromOffset) + Count(partition, known, offset, end) + (toOffset - end);
             Shrink(known.Ranges);
             return count;
         }
     }
 
-    private long Count(Partition partition, List<CountedRange> ranges, long offset, long end)
+    /// <summary>Counts like <see cref="Count(Partition, long, long)"/>, but includes the records below the log start offset.</summary>
+    public long CountWithDeleted(Partition partition, long fromOffset, long toOffset)
     {
+        var deletedEnd = Math.Clamp(partition.Log.LogStartOffset, fromOffset, Math.Max(fromOffset, toOffset));
+        var count = (deletedEnd - fromOffset) + Count(partition, deletedEnd, toOffset);
+        if (deletedEnd == fromOffset || !Known.TryGetValue(partition, out var known))
+            return count;
+        lock (known)
+        {
+            known.MergeHoles();
+            count -= known.HoleLengthIn(fromOffset, deletedEnd);
+            // A range may contain fewer records than its remembered holes show.
+            foreach (var range in known.Ranges.Where(range => range.From < deletedEnd && range.To > fromOffset))
+            {
+                var (from, to) = (Math.Max(range.From, fromOffset), Math.Min(range.To, deletedEnd));
+                count -= Math.Max(0, to - from - known.HoleLengthIn(from, to) - range.Records);
+            }
+        }
+
+        return count;
+    }
+
+    private long Count(Partition partition, KnownRanges known, long offset, long end)
+    {
+        var ranges = known.Ranges;
         var (count, index) = (0L, ranges.FindLastIndex(range => range.To <= offset) + 1);
         while (offset < end)
         {
             var next = index < ranges.Count ? ranges[index] : new(end, end, 0);
             if (next.From <= offset)
             {
-                count += CountPart(partition, next, offset, Math.Min(next.To, end));
+                count += CountPart(partition, known, next, offset, Math.Min(next.To, end));
                 (offset, index) = (next.To, index + 1);
                 continue;
             }
 
             var limit = Math.Min(next.From, end);
-            if (Scan(partition, offset, limit, BatchesPerRange) is { Length: > 0 } scanned)
+            if (Scan(partition, known, offset, limit, BatchesPerRange) is { Length: > 0 } scanned)
             {
                 (count, offset) = (count + scanned.Records, scanned.To);
                 if (index > 0 && ranges[index - 1] is { IsDense: true } before && before.To == scanned.From && scanned.IsDense)
@@ -93,16 +128,16 @@ public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
         return count;
     }
 
-    private long CountPart(Partition partition, CountedRange range, long from, long to)
+    private long CountPart(Partition partition, KnownRanges known, CountedRange range, long from, long to)
     {
         if (range.IsDense || range.Records == 0 || to - from == range.Length)
             return Math.Min(range.Records, to - from);
-        var scanned = Scan(partition, from, to, int.MaxValue);
+        var scanned = Scan(partition, known, from, to, int.MaxValue);
         return Math.Min(range.Records, scanned.Records + (to - scanned.To));
     }
 
     /// <summary>Reads batch headers from an offset. It stops early at the work limit, and at records that it cannot read.</summary>
-    private CountedRange Scan(Partition partition, long from, long to, int batchesMax)
+    private CountedRange Scan(Partition partition, KnownRanges known, long from, long to, int batchesMax)
     {
         var (offset, records, batches) = (from, 0L, 0);
         Span<byte> buffer = stackalloc byte[ReadBytes];
@@ -128,8 +163,12 @@ public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
                     if (RecordBatchHeader.TryRead(bytes, out var batch) != BatchReadStatus.Complete || batch.NextOffset <= offset)
                         return new(from, offset, records);
                     var next = Math.Min(batch.NextOffset, to);
-                    if (!batch.IsControl && !outcomes.IsAborted(batch))
-                        records += Math.Max(0, Math.Min(batch.RecordCount, next - Math.Max(offset, batch.BaseOffset)));
+                    var first =
+                        batch.IsControl || batch.RecordCount == 0 || outcomes.IsAborted(batch)
+                            ? next
+                            : Math.Clamp(batch.BaseOffset, offset, next);
+                    records += Math.Min(batch.RecordCount, next - first);
+                    known.AddHole(offset, first);
                     (offset, position) = (next, position + batch.SizeBytes);
                 }
             }
@@ -164,6 +203,36 @@ public sealed class RecordCounter(TimeProvider time, int readsMax = 5_000)
         public List<CountedRange> Ranges { get; } = [];
 
         public (LeaderEpoch Epoch, long? CompactedOffset, long MarkEndOffset) Version { get; set; }
+
+        /// <summary>Ranges without records. They are disjoint and ascending only after <see cref="MergeHoles"/>.</summary>
+        public List<CountedRange> Holes { get; private set; } = [];
+
+        public void AddHole(long from, long to)
+        {
+            if (from == to)
+                return;
+            Holes.Add(new(from, to, 0));
+            if (Holes.Count < 2 * HolesMax)
+                return;
+            MergeHoles();
+            Holes = [.. Holes.OrderByDescending(hole => (hole.Length, hole.From)).Take(HolesMax)];
+        }
+
+        public void MergeHoles()
+        {
+            var merged = new List<CountedRange>(Holes.Count);
+            foreach (var hole in Holes.OrderBy(hole => hole.From))
+            {
+                if (merged is [.., var last] && last.To >= hole.From)
+                    merged[^1] = last with { To = Math.Max(last.To, hole.To) };
+                else
+                    merged.Add(hole);
+            }
+
+            Holes = merged;
+        }
+
+        public long HoleLengthIn(long from, long to) => Holes.Sum(hole => Math.Max(0, Math.Min(hole.To, to) - Math.Max(hole.From, from)));
     }
 
     [StructLayout(LayoutKind.Auto)]

@@ -14,9 +14,6 @@ namespace LogCluster.Node.Groups;
 /// <param name="onSkipped">Called once for each jump, with the group id.</param>
 internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> onSkipped)
 {
-    /// <summary>Allows for rounding between the clocks of the leader and the coordinator.</summary>
-    private const int ClockSlackMs = 5;
-
     private readonly Dictionary<string, Watched> _byGroup = new(StringComparer.Ordinal);
 
     /// <summary>Returns the assigned partitions without a commit whose owner's position is not known yet.</summary>
@@ -48,9 +45,13 @@ internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> 
     )
     {
         var found = new Dictionary<TopicPartition, (long? Assumed, SkippedRecords? Skipped)>();
-        // OffsetFetch sends the next owner of such a partition to its start.
-        foreach (var (id, _) in group.Uncommitted.Where(one => logs.GetValueOrDefault(one.Key)?.Start >= one.Value.End))
-            found[id] = (logs[id].Start, null);
+        // OffsetFetch sends the next owner of such a partition to this position.
+        foreach (var (id, then) in group.Uncommitted)
+        {
+            if (logs.GetValueOrDefault(id) is { } log && (then.IsEmpty || log.Start >= then.End))
+                found[id] = (Math.Max(log.Start, then.End), null);
+        }
+
         lock (_byGroup)
         {
             if (!_byGroup.TryGetValue(groupId, out var watched) && group.Members.Count == 0)
@@ -86,7 +87,7 @@ internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> 
                     committed < skipped.EndOffset && (committed >= skipped.FromOffset || owners.GetValueOrDefault(id) != jump.Member);
                 jump.IsOver = rereads || from >= skipped.EndOffset || group.ResetAtMs > jump.AtMs || wallClockMs - jump.AtMs > rememberedMs;
                 if (!jump.IsOver)
-                    found[id] = (found.GetValueOrDefault(id).Assumed, skipped with { FromOffset = from });
+                    found[id] = (found.GetValueOrDefault(id).Assumed, new(from, skipped.EndOffset));
             }
         }
 
@@ -127,7 +128,8 @@ internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> 
         watched.Jumps[id] = new(member.Id, new(jump.LogStartOffset, jump.Offset), wallClockMs - jump.AgeMs);
         onSkipped(groupId, id, watched.Jumps[id].Skipped);
 
-        bool FollowsFetch(ListOffsetsResponse.ResetLookup lookup) => wallClockMs - lookup.AgeMs + ClockSlackMs >= group.FetchedAtMs;
+        bool FollowsFetch(ListOffsetsResponse.ResetLookup lookup) =>
+            wallClockMs - lookup.AgeMs + ResetLookups.ClockSlackMs >= group.FetchedAtMs;
     }
 
     private sealed class Watched

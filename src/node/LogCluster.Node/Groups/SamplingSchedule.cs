@@ -11,8 +11,8 @@ internal sealed class SamplingSchedule
     /// <summary>The minimum number of unused groups sampled per round. Sampling this many is too cheap to defer.</summary>
     private const int UnusedPerRoundMin = 500;
 
-    /// <summary>The groups whose last status was <see cref="Condition.Stopped"/>, with the round of that status.</summary>
-    private readonly Dictionary<string, long> _stopped = new(StringComparer.Ordinal);
+    /// <summary>The groups whose last status was Stopped or LostRecords, with that status and its round.</summary>
+    private readonly Dictionary<string, (long Round, Condition Condition)> _stopped = new(StringComparer.Ordinal);
 
     private long _round;
 
@@ -24,17 +24,20 @@ internal sealed class SamplingSchedule
     {
         _round++;
         var byUse = groups.ToLookup(group => group.HasMembers || !_stopped.ContainsKey(group.Id), group => group.Id);
-        var unused = byUse[false].OrderBy(id => _stopped[id]).ToList();
+        var unused = byUse[false].OrderBy(id => _stopped[id].Round).ToList();
         if (unused.Count < _stopped.Count)
             _stopped.Keys.Except(unused, StringComparer.Ordinal).ToList().ForEach(id => _stopped.Remove(id));
         var turnCount = Math.Max(UnusedPerRoundMin, (unused.Count / GroupMemory.SamplesPerWindow) + 1);
         return ([.. byUse[true], .. unused.Take(turnCount)], [.. unused.Skip(turnCount)]);
     }
 
+    /// <summary>Returns the status of a group that this round skips.</summary>
+    public Condition ConditionOf(string groupId) => _stopped[groupId].Condition;
+
     public void OnJudged(string groupId, Condition condition)
     {
-        if (condition == Condition.Stopped)
-            _stopped[groupId] = _round;
+        if (condition is Condition.Stopped or Condition.LostRecords)
+            _stopped[groupId] = (_round, condition);
         else
             _stopped.Remove(groupId);
     }

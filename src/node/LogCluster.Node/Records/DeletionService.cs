@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Groups;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
@@ -13,6 +14,9 @@ namespace LogCluster.Node.Records;
 public sealed class DeletionService(RecordContext node)
 {
     private const long NoOffset = -1;
+
+    /// <summary>Limits the reads with which a request counts its records, a few kilobytes each.</summary>
+    private const int CountingReadsMax = 500;
 
     /// <summary>
     /// Starts deleting records by advancing the log start offsets. Returns one task per partition, which waits for the live replicas to
@@ -28,13 +32,22 @@ public sealed class DeletionService(RecordContext node)
     {
         var key = TopicKey.Named(topic);
         var denial = node.CheckAccess(client, AclOperation.Delete, key);
+        var counter = new RecordCounter(node.Time, CountingReadsMax);
         return partitions.ConvertAll(wanted =>
             denial is not null ? Refuse(denial.Code)
             : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
             : node.Partitions.FindSystemTopic(topic) is not null ? Refuse(ErrorCode.InvalidTopicException)
             : node.Partitions.IsOfQueue(topic) && !SkipsLostRecords(partition, wanted.Offset) ? Refuse(ErrorCode.PolicyViolation)
-            : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask()
+            : CountAndDelete(partition, wanted.Offset)
         );
+
+        // After the deletion, only the remembered counts tell whether a group has missed records, or merely markers and gaps.
+        Task<(ErrorCode Error, long LowWatermark)> CountAndDelete(Partition partition, long offset)
+        {
+            if (partition.IsLeader)
+                counter.Count(partition, 0, offset == NoOffset ? partition.HighWatermark.Current : offset);
+            return RecordDeletion.DeleteAsync(partition, offset, timeout).AsTask();
+        }
     }
 
     private static bool SkipsLostRecords(Partition partition, long offset) =>

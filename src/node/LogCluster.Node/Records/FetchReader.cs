@@ -129,6 +129,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
 
     private PartitionRead Read(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch, bool isFirst)
     {
+        if (isFirst && KeepsPosition)
+            ResetLookups.OnFetch(partition, client, target.FetchOffset);
         if (!IsReplica)
             return ReadAsConsumer(partition, target, limitBytes, minOneBatch);
         var fetch = new ReplicaFetch(
@@ -189,7 +191,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         if (read.IsPending || (read is { IsRemote: true, Error: ErrorCode.KafkaStorageError } && !options.WantsBucketErrors))
             return read with { Error = ErrorCode.None };
         if (read.Error == ErrorCode.OffsetOutOfRange && target.FetchOffset < partition.Log.LogStartOffset)
-            ResetLookups.OnOutOfRange(partition, client.ClientId, client.Caller.Host, node.Time.MonotonicMs());
+            ResetLookups.OnOutOfRange(partition, client, node.Time.MonotonicMs());
         if (read is { Error: not ErrorCode.OffsetOutOfRange, Diverging: null } || target.FetchOffset < partition.Log.LogStartOffset)
             return read;
         var mayLag = (replicas.Gate.IsInDoubt && partition.LeadsOthers) || !partition.IsLeader;

@@ -189,7 +189,10 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                 group.GroupState,
                 group.GroupType,
                 coordinator
-            ));
+            )
+            {
+                UsedAtMs = group.UsedAtMs,
+            });
         }
     }
 
@@ -263,7 +266,11 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
 }
 
 /// <summary>A group as its coordinator lists it.</summary>
-public sealed record GroupInfo(string Group, string ProtocolType, string State, string Type, NodeId Coordinator);
+public sealed record GroupInfo(string Group, string ProtocolType, string State, string Type, NodeId Coordinator)
+{
+    /// <summary>The time of the last commit or membership change; 0 on Apache Kafka.</summary>
+    public long UsedAtMs { get; init; }
+}
 
 /// <summary>State and members of a group.</summary>
 public sealed record GroupDescription(string Group, string State, string ProtocolType, string Protocol, IReadOnlyList<MemberInfo> Members)

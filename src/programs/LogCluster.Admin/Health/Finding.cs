@@ -18,6 +18,8 @@ public abstract record Finding
     public bool IsWarning =>
         this
             is GroupUnwell
+                or InactiveGroupsUnwell
+                or GroupMemoryFull { IsExhausted: false }
                 or GroupsUnserved
                 or CatalogDropped
                 or AccessKeysDropped
@@ -243,7 +245,22 @@ public abstract record Finding
 
     public sealed record MustNotStop(string Reason) : Finding;
 
-    public sealed record GroupsCounted(int Count, int Active, int Behind) : Finding;
+    public sealed record GroupsCounted(int Count, int Active, int Behind) : Finding
+    {
+        /// <summary>The number of groups without members that the check has omitted, because there are too many.</summary>
+        public int UndiagnosedCount { get; init; }
+    }
+
+    /// <summary>Groups without members that have a problem, and are too many for a warning each.</summary>
+    /// <param name="IsComplete">False if the check has omitted further groups without members.</param>
+    public sealed record InactiveGroupsUnwell(IReadOnlyList<string> Groups, bool IsComplete) : Finding;
+
+    /// <summary>A broker's group memory pool is nearly full of groups that it must not delete.</summary>
+    public sealed record GroupMemoryFull(NodeId Broker, int Percent, long LimitBytes) : Finding
+    {
+        /// <summary>Whether new groups are rejected, or are about to be. One user can fill seven eighths of the pool.</summary>
+        public bool IsExhausted => Percent >= 85;
+    }
 
     public sealed record GroupUnwell(DiagnosedGroup Group) : Finding;
 

@@ -2,6 +2,8 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
+using LogCluster.Admin.Groups;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
@@ -9,14 +11,28 @@ namespace LogCluster.Admin.Health;
 /// <summary>Warns about groups that are paused or have a problem status. It does not wait for further samples.</summary>
 internal static class GroupChecks
 {
+    /// <summary>
+    /// The number of consumer groups without members that are diagnosed. A cluster may have thousands of abandoned groups.
+    /// </summary>
+    private const int InactiveDiagnosedMax = 500;
+
+    /// <summary>The number of those that get their own warning.</summary>
+    private const int InactiveWarningsMax = 5;
+
+    /// <summary>The usage of a group memory pool that deserves a warning. A node deletes idle groups from 75 % on.</summary>
+    private const int MemoryPercentMax = 80;
+
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)
     {
         var groups = await admin.Groups.ListAsync();
         var active = groups.Where(group => group.State is not ("Empty" or "Dead")).ToList();
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
+        problems.AddRange(await FindFullPoolsAsync(admin.Cluster));
+        var inactive = groups.Except(active).Where(group => group.Type != "share").OrderByDescending(group => group.UsedAtMs).ToList();
+        var undiagnosed = inactive.Skip(InactiveDiagnosedMax).ToList();
         var (described, gaps) = await admin.Cluster.WithGapsAsync(() =>
-            admin.Groups.FindManyAsync([.. groups.Select(group => group.Group)])
+            admin.Groups.FindManyAsync([.. groups.Except(undiagnosed).Select(group => group.Group)])
         );
         var isUnserved = gaps.OfflineStates.ToLookup(state => state.Kind == OfflineKind.UnservedGroup);
         admin.Cluster.Gaps.Add(gaps with { OfflineStates = [.. isUnserved[false]] });
@@ -46,9 +62,7 @@ internal static class GroupChecks
             problems.Add(new Finding.TopologyNotReady(group.Group, [.. (await admin.Cluster.DescribeAsync(group.Subscribed)).Errors.Keys]));
 
         var diagnosed = await new GroupDiagnosis(admin, cancellation).RunAsync(described, observation: TimeSpan.Zero);
-        problems.AddRange(
-            diagnosed.Where(group => group.Status.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))
-        );
+        problems.AddRange(WarningsOf(diagnosed, inactive));
         var declared = await TryListQueuesAsync(admin);
         problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
         problems.AddRange(await RocketMqChecks.RunAsync(admin));
@@ -61,9 +75,58 @@ internal static class GroupChecks
         );
         var activeCount = active.Union(groups.Where(group => consumed.Contains(group.Group))).Count();
         return (
-            new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Status.Condition == Condition.Behind)),
+            new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Status.Condition == Condition.Behind))
+            {
+                UndiagnosedCount = undiagnosed.Count,
+            },
             problems
         );
+    }
+
+    /// <summary>Warns about each group with a problem, but summarizes the inactive groups beyond the most recently used.</summary>
+    /// <param name="inactive">The consumer groups without members, most recently used first.</param>
+    private static List<Finding> WarningsOf(List<DiagnosedGroup> diagnosed, List<GroupInfo> inactive)
+    {
+        var unwell = diagnosed.FindAll(group => group.Status.Condition >= Condition.Held);
+        var summarized = inactive
+            .Select(group => group.Group)
+            .Intersect(unwell.Select(group => group.Description.Group), StringComparer.Ordinal)
+            .Skip(InactiveWarningsMax)
+            .ToList();
+        List<Finding> warnings =
+        [
+            .. unwell
+                .ExceptBy(summarized, group => group.Description.Group, StringComparer.Ordinal)
+                .Select(group => new Finding.GroupUnwell(group)),
+        ];
+        if (summarized.Count > 0)
+            warnings.Add(new Finding.InactiveGroupsUnwell(summarized, IsComplete: inactive.Count <= InactiveDiagnosedMax));
+        return warnings;
+    }
+
+    /// <summary>Finds the brokers whose group memory pool is nearly full. Kafka and older brokers report no pool.</summary>
+    private static async Task<IEnumerable<Finding>> FindFullPoolsAsync(Cluster cluster)
+    {
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.FindSilentAsync());
+        return (await Task.WhenAll(brokers.Select(id => CheckAsync(new(id))))).OfType<Finding>();
+
+        async Task<Finding?> CheckAsync(NodeId broker)
+        {
+            try
+            {
+                var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.DescribeGroupMemory, new());
+                return
+                    result.Response is { LimitBytes: > 0 } pool
+                    && pool.UsedBytes * 100 / pool.LimitBytes is >= MemoryPercentMax and var percent
+                    ? new Finding.GroupMemoryFull(broker, (int)percent, pool.LimitBytes)
+                    : null;
+            }
+            catch (IOException)
+            {
+                // A silent broker is a finding of its own.
+                return null;
+            }
+        }
     }
 
     private static async Task<List<AmqpQueueRow>> TryListQueuesAsync(AdminClient admin)

@@ -67,8 +67,8 @@ public abstract record PlanWarning
     /// <summary>A running group consumes a deleted topic, and some clients would keep their positions in a recreated one.</summary>
     public sealed record PositionsCached(string Group) : PlanWarning;
 
-    /// <summary>A trim passes a group's committed offset, so its consumers apply <c>auto.offset.reset</c>.</summary>
-    public sealed record GroupOvertaken(string Group) : PlanWarning;
+    /// <summary>A trim passes the committed offsets of stopped groups.</summary>
+    public sealed record GroupOvertaken(IReadOnlyList<string> Groups) : PlanWarning;
 
     /// <summary>A trim passes a running group's committed offset, and so moves the group to the new log start offset.</summary>
     public sealed record GroupMoved(string Group) : PlanWarning;

@@ -117,15 +117,19 @@ public sealed class TopicTrim(AdminClient admin)
         var (warnings, gaps) = await admin.Cluster.WithGapsAsync(async () =>
         {
             var groups = (await admin.Groups.DescribeVisibleAsync()).Groups.FindAll(group => !group.IsQueue);
-            return groups
+            var overtaken = groups
                 .Zip(await admin.Commits.OfAsync(groups))
                 .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
+                .ToLookup(group => group.First.IsRocketMq || group.First.IsActive, group => group.First);
+            var found = overtaken[true]
                 .Select(
                     PlanWarning (group) =>
-                        group.First.IsRocketMq ? new PlanWarning.GroupContinuesAtStart(group.First.Group)
-                        : group.First.IsActive ? new PlanWarning.GroupMoved(group.First.Group)
-                        : new PlanWarning.GroupOvertaken(group.First.Group)
-                );
+                        group.IsRocketMq ? new PlanWarning.GroupContinuesAtStart(group.Group) : new PlanWarning.GroupMoved(group.Group)
+                )
+                .ToList();
+            if (overtaken[false].Any())
+                found.Add(new PlanWarning.GroupOvertaken([.. overtaken[false].Select(group => group.Group)]));
+            return found;
         });
         return
         [

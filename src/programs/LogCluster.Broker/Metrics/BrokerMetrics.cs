@@ -225,7 +225,7 @@ internal sealed class GroupMetrics
             "logcluster.group.missed.records",
             () => Series(group => group.Partitions.Sum(partition => partition.Lag.MissedCount)),
             null,
-            "Offsets between a group's commits and the log start: records that were deleted before it read them."
+            "Records that were deleted before a group read them, or an upper bound."
         );
         meter.CreateObservableGauge(
             "logcluster.group.skipped.records",

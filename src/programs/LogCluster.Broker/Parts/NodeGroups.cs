@@ -32,7 +32,7 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart,
     {
         (_node, _metrics, _logger) = (node, metrics, node.Runtime.Logging.Of(LogArea.Groups));
         _router = new LeaderRouter(node.Self, "group-lag", EndOffsets.Timeout, node.Replication, node.Runtime);
-        Logs = new LogRanges(node.Partitions, _router);
+        Logs = new LogRanges(node.Partitions, _router, node.Runtime.Time);
         var settings = probe.Groups(GroupSettings.From(node.Config));
         Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
         Monitor = new(Coordinator, node.Config.DiagnosisWindowMs, node.Config.MetricsGroupsMax, node.Runtime.Time);

@@ -1,7 +1,9 @@
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -75,7 +77,10 @@ internal static class OffsetDeletions
         return true;
     }
 
-    /// <summary>Deletes the offsets that were committed for deleted topics before the log offset <paramref name="beforeOffset"/>.</summary>
+    /// <summary>
+    /// Deletes the offsets that were committed for deleted topics before the log offset <paramref name="beforeOffset"/>. The group retains
+    /// a <see cref="FirstRead"/> of each topic, so that it reads a recreated topic from the start.
+    /// </summary>
     public static void DeleteTopics(
         GroupEntry entry,
         PendingOffsets pending,
@@ -85,16 +90,20 @@ internal static class OffsetDeletions
     )
     {
         var read = entry.FirstReads.Where(one => topics.Contains(one.Key, one.Value.TopicId)).Select(one => one.Key).ToList();
+        var committed = entry
+            .Offsets.All.Where(one => IsDeleted(one.Topic, one.Offset))
+            .ToLookup(one => one.Topic, one => one.Offset.CommitTimestampMs, StringComparer.Ordinal);
+        var lost = committed.Select(same => same.Key).Union(read, StringComparer.Ordinal).ToList();
         if (entry.Group is { IsEmpty: false } group)
         {
-            var lost = entry.Offsets.All.Where(one => IsDeleted(one.Topic, one.Offset)).Select(one => one.Topic).Concat(read);
             group.LostTopics =
             [
                 .. lost.Where(group.IsSubscribed).Union(group.LostTopics ?? [], StringComparer.Ordinal).Take(LostTopicsMax),
             ];
         }
 
-        read.ForEach(topic => decision.Write(FirstRead.Tombstone(entry.Id, topic)));
+        if (lost.Count > 0 && decision.Image.IsFinalizedAt(ReleaseLevel.V013))
+            RememberTopics(entry, committed, decision);
         var open = pending.Of(entry.Id);
         // A tombstone would also remove what an open transaction has committed for a new topic of the same name.
         var needed = open.Where(offset => !IsDeleted(offset.Key.Topic, offset.Value)).Select(offset => offset.Key).ToHashSet();
@@ -113,6 +122,25 @@ internal static class OffsetDeletions
 
         bool IsDeleted(string topic, CommittedOffset offset) =>
             offset.RecordOffset < beforeOffset && decision.Rules.IsDeleted(topic, offset.TopicId, topics);
+    }
+
+    /// <summary>Stores that a group had commits in deleted topics, and forgets the oldest deleted topics beyond the limit.</summary>
+    /// <param name="commitTimes">The timestamps of the deleted commits, by topic.</param>
+    private static void RememberTopics(GroupEntry entry, ILookup<string, long> commitTimes, GroupDecisionBuilder decision)
+    {
+        var deleted = entry
+            .FirstReads.Where(one => decision.Image.FindTopic(one.Value.TopicId) is null)
+            .ToDictionary(StringComparer.Ordinal);
+        // The group may already read the successor.
+        foreach (var times in commitTimes.Where(same => deleted.ContainsKey(same.Key) || !entry.FirstReads.ContainsKey(same.Key)))
+            deleted[times.Key] = new(Uuid.Zero, times.Max(), []);
+        foreach (var (index, (topic, read)) in deleted.OrderByDescending(one => one.Value.TimestampMs).Index())
+        {
+            if (index < LostTopicsMax && commitTimes.Contains(topic))
+                decision.Write(read.ToRecord(entry.Id, topic));
+            else if (index >= LostTopicsMax && entry.FirstReads.ContainsKey(topic))
+                decision.Write(FirstRead.Tombstone(entry.Id, topic));
+        }
     }
 
     private static ErrorCode Delete(GroupEntry entry, PendingOffsets pending, string topic, int partition, GroupDecisionBuilder decision)

@@ -9,6 +9,9 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// </summary>
 internal static class OffsetExpiry
 {
+    /// <summary>How long a group without commits retains inferred positions. Each console consumer leaves such a group.</summary>
+    public const long BriefRetentionMs = 3_600_000;
+
     /// <summary>Writes tombstones for expired offsets, and for the group if it is empty and has none left.</summary>
     public static void Sweep(GroupEntry entry, GroupDecisionBuilder decision) =>
         Expire(entry, decision.Settings.OffsetsRetentionMs is { } ms ? decision.Rules.RetentionMs(ms) : long.MaxValue, decision);
@@ -29,8 +32,9 @@ internal static class OffsetExpiry
             sinceMs = entry.FirstReads.Max(read => IdleSinceMs(group, read.Key, read.Value.TimestampMs, decision));
         if (decision.WallClockMs - sinceMs is not { } ageMs)
             return null;
-        var isProtected = !entry.Offsets.IsEmpty && (decision.Settings.OffsetsRetentionMs is not null || ageMs < GroupSettings.ProtectedMs);
-        return isProtected ? null : new(entry.Id, ageMs, group.MayExpire ? entry.SizeBytes : bytes, HasOffsets: !entry.Offsets.IsEmpty);
+        var hasCommitted = entry.HasCommitted;
+        var isProtected = hasCommitted && (decision.Settings.OffsetsRetentionMs is not null || ageMs < GroupSettings.ProtectedMs);
+        return isProtected ? null : new(entry.Id, ageMs, group.MayExpire ? entry.SizeBytes : bytes, hasCommitted);
     }
 
     /// <summary>Deletes the idle offsets of a group for which <see cref="FindIdle"/> has just returned a result.</summary>
@@ -57,13 +61,17 @@ internal static class OffsetExpiry
                 retained.Add(topic);
         }
 
+        var hasCommitted = entry.HasCommitted;
         foreach (var (topic, read) in entry.FirstReads)
         {
-            // Without a commit or an empty partition, the group has no position in the topic. Most console consumers leave such a group.
+            var readRetentionMs =
+                !read.HasPosition ? 0
+                : hasCommitted ? retentionMs
+                : Math.Min(retentionMs, read.IsInferred ? BriefRetentionMs : GroupSettings.ProtectedMs);
             if (
                 !retained.Contains(topic)
                 && IdleSinceMs(group, topic, read.TimestampMs, decision) is { } sinceMs
-                && (!read.HasEmptyPartition || decision.WallClockMs - sinceMs >= retentionMs)
+                && decision.WallClockMs - sinceMs >= readRetentionMs
             )
                 decision.Write(FirstRead.Tombstone(entry.Id, topic));
             else

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 using PartitionResult = LogCluster.Protocol.OffsetFetchResponse.OffsetFetchResponsePartitions;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
@@ -15,11 +16,13 @@ internal static class OffsetFetches
     public const long NoOffset = -1;
 
     /// <param name="topics">The topics with their names and known ids.</param>
+    /// <param name="client">The caller, as in <see cref="MemberSample.ClientOf"/>; null if it is no Kafka client.</param>
     public static StoredOffsets Read(
         string groupId,
         GroupEntry? entry,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics> topics,
         bool requireStable,
+        string? client,
         GroupDecisionBuilder decision
     )
     {
@@ -54,9 +57,16 @@ internal static class OffsetFetches
                 }
             );
             if (entry?.Group is not null && decision.Image.FindTopic(topic.Name) is { } found && !decision.Image.IsHidden(topic.Name))
-                NoteLookups(stored, entry, found, results, decision.Rules);
+                NoteLookups(stored, entry, found, results, decision);
         }
 
+        if (
+            stored.Unplaced.Count > 0
+            && !entry!
+                .Group!.Summarize(decision.Image)
+                .Any(member => MemberSample.ClientOf(member.Client.ClientId, member.Client.Host) == client)
+        )
+            stored.Unplaced.Clear();
         return stored;
     }
 
@@ -83,12 +93,16 @@ internal static class OffsetFetches
         GroupEntry entry,
         TopicImage topic,
         List<PartitionResult> results,
-        GroupRules rules
+        GroupDecisionBuilder decision
     )
     {
         var (group, first) = (entry.Group!, entry.FirstReadOf(topic.Name, topic.Id));
-        if (first is not { IsComplete: true } && !group.IsEmpty && group.IsSubscribed(topic.Name))
+        var isRead = !group.IsEmpty && group.IsSubscribed(topic.Name);
+        if (first is not { IsComplete: true } && isRead)
             stored.Unrecorded.Add(topic);
+        first ??= FirstRead.OfNewTopic(entry, topic, decision);
+        // A developer may have changed the reset policy of a group that has never received a record.
+        var requiresRecords = group.IsEmpty || (first is { IsInferred: true } && !entry.Offsets.Of(topic.Name).Any());
         foreach (var result in results)
         {
             var id = new TopicPartition(topic.Name, result.PartitionIndex);
@@ -96,12 +110,16 @@ internal static class OffsetFetches
             {
                 stored.Committed.Add((id, result));
             }
-            else if (result.ErrorCode == ErrorCode.None && entry.LacksCommit(topic, id.Partition) && first?.Of(id.Partition) is { } then)
+            else if (result.ErrorCode == ErrorCode.None && entry.LacksCommit(topic, id.Partition))
             {
+                if (isRead && first?.Of(id.Partition) is not { IsEmpty: true })
+                    stored.Unplaced.Add((topic, result));
+                if (first?.Of(id.Partition) is not { } then)
+                    continue;
                 // The first members of a new group see no offsets, as in Kafka. They need none until a partition changes its owner.
                 var isFirstOwner = !group.IsEmpty && !first.IsAdded(id.Partition) && group.GroupEndOffset <= first.RecordOffset;
-                if (rules.MayOfferLogStart(isFirstOwner))
-                    stored.Uncommitted.Add(new(id, result, then, group.IsEmpty));
+                if (decision.Rules.MayOfferLogStart(isFirstOwner))
+                    stored.Uncommitted.Add(new(id, result, then, requiresRecords));
             }
         }
     }
@@ -116,9 +134,12 @@ internal sealed record StoredOffsets(OffsetFetchResponse.OffsetFetchResponseGrou
 
     /// <summary>The subscribed topics whose <see cref="FirstRead"/> is missing or incomplete.</summary>
     public List<TopicImage> Unrecorded { get; } = [];
+
+    /// <summary>The results in which a member may have to apply its reset policy to a partition with older records.</summary>
+    public List<(TopicImage Topic, PartitionResult Result)> Unplaced { get; } = [];
 }
 
 /// <summary>A partition without a commit, in a topic that the group has read.</summary>
 /// <param name="Then">Its offsets at the first read.</param>
-/// <param name="RequiresRecords">Whether the result stays -1 while the partition is empty, because the caller is probably a tool.</param>
+/// <param name="RequiresRecords">Whether the result stays -1 until a record follows the position, as for a tool.</param>
 internal sealed record UncommittedPartition(TopicPartition Id, PartitionResult Result, LogRange Then, bool RequiresRecords);
