@@ -108,7 +108,7 @@ public sealed class FaultTests
         }
 
         var damage = Assert.Throws<CorruptLogException>(() => _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill));
-        Assert.Equal((2, 4), (damage.Offset, damage.EndOffset));
+        Assert.Equal((2, 4), (damage.Offset, damage.End.Offset));
     }
 
     [Theory]

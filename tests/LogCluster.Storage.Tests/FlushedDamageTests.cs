@@ -40,6 +40,36 @@ public sealed class FlushedDamageTests
         }
     }
 
+    [Theory]
+    [InlineData(2)]
+    [InlineData(4)]
+    public void Nor_does_a_flipped_bit_in_a_batch_that_contains_zeros(int damagedBatch)
+    {
+        var value = new string('\0', 1_100) + new string('x', 600);
+        var batchBytes = TestBatch.Of(1, value).Length;
+        for (var bit = 0; bit < 8 * batchBytes; bit += bit < 8 * RecordBatchLayout.HeaderSizeBytes ? 1 : 37)
+        {
+            var test = new TestLog(LogConfig.Default);
+            for (var i = 0; i < 5; i++)
+                test.Append(1, value);
+            test.Disk.CorruptByte(FirstSegment, (damagedBatch * batchBytes) + (bit / 8), (byte)(1 << (bit % 8)));
+            var fault = Record.Exception(() => test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, recoveryPoint: 0));
+            var endOffset = fault is null ? test.Log.LogEndOffset : Assert.IsType<CorruptLogException>(fault).End.Offset;
+            Assert.True(endOffset >= 5, $"bit {bit} has truncated the log");
+        }
+    }
+
+    [Fact]
+    public void A_flipped_bit_in_a_large_batch_with_zeros_is_no_torn_write()
+    {
+        var test = new TestLog(LogConfig.Default);
+        for (var i = 0; i < 20; i++)
+            test.Append(1, new string('\0', 1_024) + new string('x', 900_000));
+        test.Disk.CorruptByte(FirstSegment, 2_000_000);
+        var damage = Assert.Throws<CorruptLogException>(() => test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, recoveryPoint: 0));
+        Assert.Equal((2, 20), (damage.Offset, damage.End.Offset));
+    }
+
     [Fact]
     public void Every_power_failure_counts_as_a_torn_write()
     {
@@ -62,7 +92,7 @@ public sealed class FlushedDamageTests
         test.Log.Flush();
         using (var file = test.Disk.Open(FirstSegment, DiskOpen.Existing))
             file.Write(512, new byte[512]);
-        Assert.Equal(30, Assert.Throws<CorruptLogException>(() => test.CrashAndReopen(SimulatedDiskCrash.ProcessKill)).EndOffset);
+        Assert.Equal(30, Assert.Throws<CorruptLogException>(() => test.CrashAndReopen(SimulatedDiskCrash.ProcessKill)).End.Offset);
     }
 
     [Fact]
@@ -97,7 +127,7 @@ public sealed class FlushedDamageTests
         if (isLastJournaled)
             Assert.Equal(10, TestLog.ReadAll(test.Directory.Find(log.Partition)!, 0).Count);
         else
-            Assert.Equal(4, Assert.Single(test.Directory.FindCorruptLogs()).Damage.Offset);
+            Assert.Equal(4, Assert.IsType<CorruptLogException>(test.Directory.OpenFailureOf(log.Partition)).Offset);
     }
 
     [Theory]

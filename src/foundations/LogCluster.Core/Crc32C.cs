@@ -17,6 +17,7 @@ public static class Crc32C
     private const int ShortLaneBytes = 256;
 
     private const int Lanes = 3;
+    private const uint Polynomial = 0x82F6_3B78;
 
     private static readonly uint[] LongShift = MakeShiftTable(LongLaneBytes);
     private static readonly uint[] ShortShift = MakeShiftTable(ShortLaneBytes);
@@ -51,10 +52,30 @@ public static class Crc32C
         return first ^ second;
     }
 
+    /// <summary>
+    /// Locates the single flipped bit that explains why data has another checksum than the stored one. Bits count from the lowest bit of
+    /// the first byte, and a bit of the stored checksum counts as <c>8 * lengthBytes</c>. Returns null if no single bit explains it. Other
+    /// damage looks like a flipped bit with a probability of <paramref name="lengthBytes"/> in 2^29.
+    /// </summary>
+    public static long? FindFlippedBit(uint stored, uint computed, int lengthBytes)
+    {
+        var difference = stored ^ computed;
+        if (BitOperations.IsPow2(difference))
+            return 8L * lengthBytes;
+        var effect = 1u;
+        for (var bit = (8L * lengthBytes) - 1; bit >= 0; bit--)
+        {
+            effect = (effect >> 1) ^ ((effect & 1) * Polynomial);
+            if (effect == difference)
+                return bit;
+        }
+
+        return null;
+    }
+
     /// <summary>Multiplies two polynomials modulo the CRC polynomial. The highest bit is the coefficient of x^0.</summary>
     private static uint Multiply(uint left, uint right)
     {
-        const uint Polynomial = 0x82F6_3B78;
         var product = 0u;
         for (; left != 0; left <<= 1)
         {

@@ -51,6 +51,8 @@ public static class FindingText
             Finding.LogsTruncated f =>
                 $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. Files "
                     + "named *.damaged, if any, contain the truncated data",
+            Finding.JournalDamaged f => $"broker {f.Broker} found damage in {f.File} during its last start. After a power failure, "
+                + "partitions with no other replica may lack their last records. Check the disk",
             Finding.ReplicasRefetching f =>
                 $"broker {f.Broker} is refetching {Partitions(f.Partitions, "after missing a compaction")}. The replicas rejoin "
                     + "the ISR automatically, given disk space; until then, an unclean election can restore deleted records",

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Golden.Batches;
+using LogCluster.Storage;
 
 namespace LogCluster.Golden.DataDirectories;
 
@@ -34,7 +35,8 @@ internal static class DamageCheck
     /// <summary>Kafka truncates a log at a flipped bit above the recovery point. Only these logs stay closed here.</summary>
     private static void CheckCorruptLogs(GoldenReport report, OpenedArchive archive)
     {
-        var found = string.Join(", ", archive[1].FindCorruptLogs().Select(log => $"{log.Partition} at {log.Damage.Offset}"));
+        var corrupt = archive[1].FindUnopenedLogs().Where(log => log.Reason is CorruptLogException);
+        var found = string.Join(", ", corrupt.Select(log => $"{log.Partition} at {((CorruptLogException)log.Reason).Offset}"));
         if (found == "flipped-middle-0 at 94, flipped-tail-0 at 115")
             report.Pass();
         else

@@ -114,11 +114,76 @@ public sealed class CrashedReplicaTests
 
     [Theory]
     [MemberData(nameof(WithAndWithoutElr))]
-    public void A_topic_that_allows_unclean_elections_does_not_wait(bool hasElr)
+    public void A_topic_that_allows_unclean_elections_does_not_wait_for_a_stopped_broker(bool hasElr)
     {
         _fixture = new(("unclean.leader.election.enable", "true"));
         Crash(hasElr);
-        Assert.Equal(1, _fixture.Partition("t").Leader.Value);
+        Assert.Equal(1, Elect(End(1, 10)));
+    }
+
+    [Theory]
+    [InlineData(true, 2)]
+    [InlineData(false, 1)]
+    public void An_unclean_election_waits_for_a_running_replica_but_not_forever(bool reports, int leader)
+    {
+        _fixture = new(("unclean.leader.election.enable", "true"));
+        Crash(hasElr: true);
+        _fixture.Heartbeat(2);
+        for (var survey = 1; survey < 10; survey++)
+            Assert.Equal(-1, Elect(End(1, 10)));
+        Assert.True(_fixture.Controller.ExpectsLogReports());
+        Assert.Equal(leader, reports ? Elect(End(1, 10), End(2, 20)) : Elect(End(1, 10)));
+    }
+
+    [Theory]
+    [InlineData(19, 2)]
+    [InlineData(20, 2)]
+    [InlineData(21, -1)]
+    [InlineData(long.MaxValue, -1)]
+    public void An_unopened_log_never_leads_and_is_replaced_only_by_one_that_is_as_long(long unopenedEnd, int leader)
+    {
+        Crash(hasElr: true);
+        _fixture.Heartbeat(2);
+        Assert.Equal(leader, Elect(End(1, unopenedEnd) with { IsDamaged = true, IsUnopened = true }, End(2, 20, isIntact: true)));
+    }
+
+    /// <summary>Brokers 1 and 3 may have committed records without broker 2, which left the ISR first.</summary>
+    [Fact]
+    public void The_last_leader_is_awaited_until_a_member_of_the_last_isr_has_certainly_reported()
+    {
+        Create(hasElr: true);
+        Start(3);
+        _fixture.CreateAssigned("u", [1, 2, 3]);
+        var topicId = _fixture.IdOf("u");
+        _fixture.Apply(
+            new ConfigRecord
+            {
+                ResourceType = ConfigResource.TopicType,
+                ResourceName = "u",
+                Name = "min.insync.replicas",
+                Value = "2",
+            }
+        );
+        _fixture.Fence(1);
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = topicId,
+                PartitionId = 0,
+                Leader = -1,
+                Isr = [],
+                EligibleLeaderReplicas = [1],
+                LastKnownElr = [1, 3, 2],
+            }
+        );
+        var second = End(2, 10, isIntact: true) with { TopicId = topicId };
+        var third = End(3, 20) with { TopicId = topicId };
+
+        Elect(second, third);
+        Assert.Equal(NodeId.None, _fixture.Partition("u").Leader);
+        Elect(second, third with { IsIntact = true });
+        Assert.Equal(3, _fixture.Partition("u").Leader.Value);
+        Assert.Empty(_fixture.Controller.UncleanElectionsSince(0));
     }
 
     private void Create(bool hasElr)

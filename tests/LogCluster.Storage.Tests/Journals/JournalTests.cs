@@ -174,47 +174,6 @@ public sealed class JournalTests
     }
 
     [Fact]
-    public void Damage_costs_only_the_entries_that_it_touches_and_is_reported()
-    {
-        var test = new JournaledDirectory();
-        PartitionLog[] logs = [test.Log("a"), test.Log("bb")];
-        foreach (var log in logs)
-        {
-            test.Append(log);
-            test.Sync();
-        }
-
-        test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
-        foreach (var log in logs)
-            test.Disk.DeleteFile($"{log.Directory}/00000000000000000000.log");
-        var journal = $"{JournaledDirectory.Root}/{test.JournalFiles[0]}";
-        test.Disk.CorruptByte(journal, 100);
-        test.Reopen();
-        Assert.Equal([journal], test.Directory.JournalReport.DamagedFiles);
-        Assert.Equal((0, 1), (test.Log("a").LogEndOffset, test.Log("bb").LogEndOffset));
-    }
-
-    [Fact]
-    public void Entries_behind_damage_that_no_log_can_take_are_kept_under_another_name()
-    {
-        var test = new JournaledDirectory();
-        var log = test.Log();
-        for (var i = 0; i < 3; i++)
-        {
-            test.Append(log);
-            test.Sync();
-        }
-
-        test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
-        test.Disk.DeleteFile($"{log.Directory}/00000000000000000000.log");
-        test.Disk.CorruptByte($"{JournaledDirectory.Root}/{test.JournalFiles[0]}", 100);
-        test.Reopen();
-        Assert.Equal([log.Partition], test.Directory.JournalReport.Incomplete);
-        test.Directory.MaintainJournal();
-        Assert.EndsWith(".damaged", Assert.Single(test.JournalFiles), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public void Frames_in_the_value_of_a_record_are_not_replayed_after_a_torn_write()
     {
         var other = new JournaledDirectory(markSeed: 1);

@@ -4,6 +4,7 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage;
 using LogCluster.Storage.Directories;
 
 namespace LogCluster.KafkaApi.Cluster;
@@ -30,7 +31,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
         var moves = directories.Moves.ToLookup(move => move.Log);
         var places = Wanted(request)
             .SelectMany(partition => LogsOf(partition, moves[partition.Log]))
-            .Concat(directories.ForPartitions.SelectMany(directory => CorruptLogsOf(directory, request)))
+            .Concat(directories.ForPartitions.SelectMany(directory => UnopenedLogsOf(directory, request)))
             .ToLookup(log => log.Directory);
         return new(
             new DescribeLogDirsResponse
@@ -53,6 +54,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             LogDir = directory.Path,
             IsCordoned = directory.IsCordoned,
             StoreProblem = storeProblem() ?? "",
+            DamagedJournal = directory.JournalReport.DamagedFiles is [var first, ..] ? first : "",
         };
         try
         {
@@ -79,26 +81,26 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
                 .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => partitionTable.Find(topic.Topic, index)))
                 .OfType<Partition>();
 
-    /// <summary>
-    /// Describes the logs that stay closed because they are corrupt. An election by log length waits for their end offsets. Such a log
-    /// reports one record less than its intact part, so that an intact replica wins a tie.
-    /// </summary>
-    private IEnumerable<DescribedLog> CorruptLogsOf(LogDirectory directory, DescribeLogDirsRequest request) =>
-        from log in directory.FindCorruptLogs()
+    /// <summary>Describes the logs that could not be opened, because an election by logs waits for their reports.</summary>
+    private IEnumerable<DescribedLog> UnopenedLogsOf(LogDirectory directory, DescribeLogDirsRequest request) =>
+        from log in directory.FindUnopenedLogs()
         where partitionTable.IsAssigned(log.Partition)
         where
             request.Topics?.Exists(topic => topic.Topic == log.Partition.Topic && topic.Partitions.Contains(log.Partition.Partition))
             != false
+        let damage = log.Reason as CorruptLogException
         select new DescribedLog(
             directory,
             log.Partition.Topic,
             new()
             {
                 PartitionIndex = log.Partition.Partition,
-                DamagedOffset = log.Damage.Offset,
-                DamagedFile = log.Damage.File,
-                EndOffset = Math.Max(0, log.Damage.Offset - 1),
-                LatestEpoch = log.Damage.Epoch.Value,
+                DamagedOffset = damage?.Offset ?? 0,
+                DamagedFile = damage?.File ?? Path.Combine(directory.Path, log.Partition.ToString()),
+                EndOffset = damage?.End.Offset ?? -1,
+                LatestEpoch = damage?.End.Epoch.Value ?? -1,
+                // A log with a gap in the journal opens if it is elected.
+                IsUnopened = damage is not { IsJournalGap: true },
             }
         );
 
@@ -113,15 +115,15 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
 
     private DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogDirectory directory)
     {
-        var tier = partition.Log.RemoteStatus;
+        var (tier, gap) = (partition.Log.RemoteStatus, partition.Log.RecoveryReport.JournalGap);
         var isLeaderless = partition.Leadership.Leader == NodeId.None;
         return new()
         {
             PartitionIndex = partition.TopicPartition.Partition,
             PartitionSize = partition.Log.SizeBytes,
             OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
-            DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
-            DamagedFile = partition.Faults.Damage?.File ?? "",
+            DamagedOffset = partition.Faults.Damage?.Offset ?? gap?.Offset ?? -1,
+            DamagedFile = partition.Faults.Damage?.File ?? gap?.File ?? "",
             IsRefetching = partition.Faults.RequiresRefetch,
             WasTruncated = partition.Log.RecoveryReport.WasTruncated,
             EndOffset = isLeaderless ? partition.Log.LogEndOffset : -1,

@@ -119,6 +119,33 @@ internal sealed class DirectoryRecovery(
             log.Journal.Attach(journal, replay.HasEntriesOf(log));
     }
 
+    /// <summary>
+    /// Opens a log that stayed closed because journal entries are lost. With <paramref name="skipsGap"/>, empty batches fill the lost
+    /// offsets, and the later entries are restored. Otherwise the log ends before the gap. Throws <see cref="IOException"/>.
+    /// </summary>
+    public void OpenAfterJournalGap(TopicPartition partition, bool skipsGap)
+    {
+        Invariant.Check(directory.Sync.IsHeldByCurrentThread);
+        var log = OpenLog(partition.ToString(), partition, isCopy: false);
+        try
+        {
+            if (skipsGap)
+                JournalReplay.SkipGaps(directory.Disk, directory.Path, log, journal.FindFilesOfUnopened(partition), options.WallClockMs);
+            log.Flush();
+            journal.ForgetUnopened(partition);
+            journal.InvalidateRemoved();
+        }
+        catch
+        {
+            log.Dispose();
+            throw;
+        }
+
+        directory.Unopened.Remove(partition);
+        directory.Current.Add(partition, log);
+        log.Journal.Attach(journal);
+    }
+
     /// <summary>Opens one log. A failure makes only its partition unavailable, but a device error fails the whole directory.</summary>
     private void TryOpenLog(string name, TopicPartition partition, SortedDictionary<TopicPartition, PartitionLog> logs)
     {
@@ -153,9 +180,11 @@ internal sealed class DirectoryRecovery(
         catch (CorruptLogException damage)
         {
             damage.TopicId = PartitionMetadata.Read(directory.Disk, directory.PathOf(name));
-            if (!_coverage.Covers(partition, damage.TopicId, damage.Offset, damage.EndOffset))
-                throw;
-            return directory.Open(name, partition, config, options.WallClockMs, isRestorable: true);
+            if (_coverage.Covers(partition, damage.TopicId, damage.Offset, damage.End.Offset))
+                return directory.Open(name, partition, config, options.WallClockMs, isRestorable: true);
+            if (_coverage.EndOf(partition, damage.TopicId) is { } end && end.Offset > damage.End.Offset)
+                damage.End = end;
+            throw;
         }
     }
 

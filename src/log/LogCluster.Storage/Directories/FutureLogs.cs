@@ -97,6 +97,7 @@ public sealed class FutureLogs
     private PartitionLog RenameFuture(TopicPartition partition, long wallClockMs)
     {
         Invariant.Check(!_logs.Current.ContainsKey(partition));
+        _journal.InvalidateRemoved();
         _logs.Futures.Remove(partition, out var future);
         // A checkpoint that is being written may have the offsets of the future log, which do not change any more.
         _logs.Checkpoints.OnLogRemoved();

@@ -7,6 +7,10 @@ namespace LogCluster.Storage.Directories;
 /// <summary>
 /// Replays the journal during crash recovery, before the logs are in use: appends the journaled batches beyond each log's end offset. If a
 /// truncation left several entries for an offset, the latest one applies. Single use.
+/// <para>
+/// A log has a <em>gap</em> if the journal shows that it has reached an offset, but earlier records are in neither its segments nor the
+/// journal. Such a log fails, because another replica may have those records. If none does, <see cref="SkipGaps"/> continues the replay.
+/// </para>
 /// </summary>
 /// <param name="unopened">Logs that could not be opened: their entries stay for the next startup.</param>
 internal sealed class JournalReplay(
@@ -20,12 +24,19 @@ internal sealed class JournalReplay(
     private readonly List<JournalFile> _files = [];
     private readonly List<IDiskFile> _handles = [];
     private readonly Dictionary<PartitionLog, List<Piece>> _pieces = [];
-    private readonly List<string> _damaged = [];
-    private readonly List<TopicPartition> _incomplete = [];
+
+    /// <summary>The end offsets of the logs whose last entry is lost.</summary>
+    private readonly Dictionary<PartitionLog, long> _lostEnds = [];
+
+    /// <summary>The logs with valid entries whose partitions have no log in this directory.</summary>
+    private readonly HashSet<ClosedLog> _removed = [];
+    private long _nextFrame = 1;
     private long _bytes;
 
-    /// <summary>The logs whose replay failed, with the error. They must not be used until the next startup.</summary>
-    public SortedDictionary<TopicPartition, IOException> Failed { get; } = [];
+    /// <summary>The logs whose replay failed, with the error. They must be closed, and their journal files are retained.</summary>
+    public SortedDictionary<TopicPartition, Exception> Failed { get; } = [];
+
+    private bool SkipsGaps { get; init; }
 
     public bool HasEntriesOf(PartitionLog log) => _pieces.ContainsKey(log);
 
@@ -35,22 +46,36 @@ internal sealed class JournalReplay(
         var found = JournalFile.FindAll(disk, directory);
         if (found.Count == 0)
             return JournalReport.Empty;
+        Replay(found, lastPath: found[^1].Path);
+        journal.Adopt(_files, _nextFrame, _removed.OrderBy(log => log.Partition).ThenBy(log => log.TopicId));
+        return new JournalReport(
+            _pieces.Values.Count(pieces => pieces.Exists(piece => piece.IsRestored)),
+            _bytes,
+            [.. _files.Where(file => file.IsDamaged).Select(file => file.Path)],
+            [.. Failed.Where(failed => failed.Value is CorruptLogException).Select(failed => failed.Key)]
+        );
+    }
+
+    /// <summary>Replays one log's entries from its retained files, and fills its gaps with empty batches. Throws IOException.</summary>
+    public static void SkipGaps(IDisk disk, string directory, PartitionLog log, HashSet<string> paths, long wallClockMs)
+    {
+        var logs = new Dictionary<TopicPartition, PartitionLog> { [log.Partition] = log };
+        var replay = new JournalReplay(disk, directory, logs, [], wallClockMs) { SkipsGaps = true };
+        replay.Replay(JournalFile.FindAll(disk, directory).FindAll(file => paths.Contains(file.Path)), lastPath: null);
+        if (replay.Failed.TryGetValue(log.Partition, out var fault))
+            throw fault;
+    }
+
+    /// <summary>Reads the files, and restores the logs.</summary>
+    /// <param name="lastPath">The file that may end in a torn write.</param>
+    private void Replay(List<(string Path, long FirstFrame, int SyncMarker)> files, string? lastPath)
+    {
         try
         {
-            var nextFrame = 1L;
-            foreach (var (path, firstFrame, syncMarker) in found)
-                nextFrame = Read(path, firstFrame, syncMarker, isLast: path == found[^1].Path);
+            foreach (var (path, firstFrame, syncMarker) in files)
+                Read(path, firstFrame, syncMarker, isLast: path == lastPath);
             foreach (var (log, pieces) in _pieces)
                 Restore(log, pieces);
-            if (_incomplete.Count > 0)
-                _files.ForEach(file => file.HasUnusedEntries = true);
-            journal.Adopt(_files, nextFrame);
-            return new JournalReport(
-                _pieces.Values.Count(pieces => pieces.Exists(piece => piece.IsRestored)),
-                _bytes,
-                _damaged,
-                _incomplete
-            );
         }
         finally
         {
@@ -58,21 +83,20 @@ internal sealed class JournalReplay(
         }
     }
 
-    /// <summary>Collects the entries of one journal file, and returns the next frame number.</summary>
-    private long Read(string path, long firstFrame, int syncMarker, bool isLast)
+    /// <summary>Collects the entries of one journal file.</summary>
+    private void Read(string path, long firstFrame, int syncMarker, bool isLast)
     {
         var handle = disk.Open(path, DiskOpen.Existing);
         _handles.Add(handle);
         var file = new JournalFile(path) { IsOld = true };
         _files.Add(file);
-        var reader = new JournalReader(handle, firstFrame, syncMarker);
+        var reader = new JournalReader(handle, firstFrame, syncMarker, isLast);
         foreach (var entry in reader.Read())
             Add(file, handle, entry);
-        if (reader.IsDamaged || (reader.HasTornEnd && !isLast))
-            _damaged.Add(path);
+        file.IsDamaged = reader.IsDamaged;
         if (reader.HasTornEnd)
             RemoveTornEnd(handle, reader.EndPosition);
-        return Math.Max(reader.NextFrame, firstFrame + 1);
+        _nextFrame = Math.Max(reader.NextFrame, firstFrame + 1);
     }
 
     /// <summary>
@@ -86,15 +110,32 @@ internal sealed class JournalReplay(
 
     private void Add(JournalFile file, IDiskFile handle, in JournalEntry entry)
     {
-        file.IsKept |= unopened.Contains(entry.Partition);
+        if (!logs.TryGetValue(entry.Partition, out var log))
+        {
+            var closed = new ClosedLog(entry.Partition, entry.TopicId);
+            if (unopened.Contains(entry.Partition))
+                file.Unopened.Add(closed);
+            else if (entry.End == 0)
+                _removed.Remove(closed);
+            else if (!entry.IsLost)
+                _removed.Add(closed);
+            file.Note(closed, new JournaledEnd(entry.End, entry.LengthBytes == 0));
+            return;
+        }
+
         // A log without an id has lost its partition.metadata. Other logs with this name belong to a later topic.
-        if (
-            !logs.TryGetValue(entry.Partition, out var log)
-            || (log.TopicId is { } id && id != entry.TopicId && !PartitionMetadata.IsDamaged(id, entry.TopicId))
-        )
+        if (log.TopicId is { } id && id != entry.TopicId && !PartitionMetadata.IsDamaged(id, entry.TopicId))
             return;
         if (!_pieces.TryGetValue(log, out var pieces))
             _pieces[log] = pieces = [];
+        file.Note(log.Journal, new JournaledEnd(entry.End, entry.LengthBytes == 0));
+        if (entry.IsLost)
+        {
+            _lostEnds[log] = entry.End;
+            return;
+        }
+
+        _lostEnds.Remove(log);
         while (pieces.Count > 0 && pieces[^1].End > entry.From)
         {
             pieces[^1].End = entry.From;
@@ -104,7 +145,6 @@ internal sealed class JournalReplay(
 
         if (entry.LengthBytes > 0 && entry.End > log.LogEndOffset)
             pieces.Add(new Piece(handle, entry));
-        file.Note(log.Journal, new JournaledEnd(entry.End, entry.LengthBytes == 0));
     }
 
     private void Restore(PartitionLog log, List<Piece> pieces)
@@ -115,32 +155,71 @@ internal sealed class JournalReplay(
         log.Truncation.CheckpointStale = null;
         try
         {
-            foreach (var piece in pieces)
-            {
-                if (piece.End > log.LogEndOffset)
-                {
-                    var isRestored = TryRestore(log, piece);
-                    if (!isRestored)
-                        break;
-                }
-            }
-
+            RestoreAll(log, pieces);
             if (log.LogStartOffset < startOffset)
             {
                 log.Retention.AdvanceLogStartOffset(Math.Min(startOffset, log.LogEndOffset));
                 writeCheckpoints?.Invoke();
             }
+
+            if (Failed.ContainsKey(log.Partition))
+                log.Flush();
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
             // The disk may be full.
-            Failed.Add(log.Partition, fault);
-            _files.ForEach(file => file.IsKept = true);
+            Fail(log, fault);
         }
         finally
         {
             log.Truncation.CheckpointStale = writeCheckpoints;
         }
+    }
+
+    private void RestoreAll(PartitionLog log, List<Piece> pieces)
+    {
+        foreach (var piece in pieces.Where(piece => piece.End > log.LogEndOffset))
+        {
+            if (!TryRestore(log, piece))
+                return;
+        }
+
+        if (_lostEnds.TryGetValue(log, out var end) && end > log.LogEndOffset)
+            OnGap(log, end, new(Math.Max(0, log.LeaderEpochs.Latest.Value)));
+    }
+
+    /// <summary>
+    /// Handles records that are lost between the log end offset and <paramref name="end"/>: skips them, or fails the log.
+    /// </summary>
+    private void OnGap(PartitionLog log, long end, LeaderEpoch epoch)
+    {
+        var file = _files.Find(file => file.IsDamaged)?.Path ?? log.Directory;
+        if (SkipsGaps)
+        {
+            log.RecoveryReport.JournalGap ??= (log.LogEndOffset, file);
+            log.RecoveryReport.HasSkippedOffsets = true;
+            log.SkipTo(end, epoch, wallClockMs);
+            return;
+        }
+
+        var last = _pieces[log] is [.., var piece] ? new OffsetAndEpoch(piece.End, piece.Epoch) : new(end, epoch);
+        var gap = CorruptLogException.InJournal(
+            file,
+            log.LogEndOffset,
+            last with
+            {
+                Offset = Math.Max(last.Offset, _lostEnds.GetValueOrDefault(log)),
+            }
+        );
+        gap.TopicId = log.TopicId;
+        Fail(log, gap);
+    }
+
+    private void Fail(PartitionLog log, Exception fault)
+    {
+        Failed[log.Partition] = fault;
+        foreach (var file in _files.Where(file => file.Logs.Contains(log.Journal)))
+            file.Unopened.Add(new(log.Partition, log.TopicId));
     }
 
     /// <summary>Appends the batches of an entry that the log lacks. Returns false if the replay of this log must stop.</summary>
@@ -149,7 +228,7 @@ internal sealed class JournalReplay(
         var buffer = BytePool.Rent(piece.LengthBytes);
         try
         {
-            var bytes = buffer.AsMemory(0, piece.File.Read(piece.Position, buffer.AsSpan(0, piece.LengthBytes)));
+            var bytes = piece.Read(buffer);
             if (FindMissing(bytes.Span, log.LogEndOffset, piece.End) is not var (first, missing))
                 return true;
             // The log continued in a later leader epoch. Kafka may have used the directory meanwhile.
@@ -158,11 +237,14 @@ internal sealed class JournalReplay(
             // An empty log may start in the middle of a batch, after its records were deleted.
             if (first.BaseOffset < log.LogEndOffset && log.LogStartOffset == log.LogEndOffset)
                 log.TruncateFullyAndStartAt(first.BaseOffset, wallClockMs);
-            AppendResult? appended = piece.From > log.LogEndOffset ? null : log.AppendAsFollower(bytes[missing], wallClockMs);
-            if (appended is not { Succeeded: true })
-            {
-                _incomplete.Add(log.Partition);
+            if (piece.From > log.LogEndOffset)
+                OnGap(log, piece.From, first.LeaderEpoch);
+            if (Failed.ContainsKey(log.Partition))
                 return false;
+            if (!log.AppendAsFollower(bytes[missing], wallClockMs).Succeeded)
+            {
+                OnGap(log, piece.End, first.LeaderEpoch);
+                return SkipsGaps;
             }
 
             _bytes += bytes[missing].Length;
@@ -195,9 +277,7 @@ internal sealed class JournalReplay(
     /// <param name="entry">A journal entry with at least one batch.</param>
     private sealed class Piece(IDiskFile file, JournalEntry entry)
     {
-        public IDiskFile File => file;
-
-        public long Position => entry.Position;
+        public LeaderEpoch Epoch => entry.Epoch;
 
         public int LengthBytes => entry.LengthBytes;
 
@@ -207,14 +287,17 @@ internal sealed class JournalReplay(
         public long End { get; set; } = entry.End;
 
         public bool IsRestored { get; set; }
+
+        public ReadOnlyMemory<byte> Read(byte[] buffer) =>
+            entry.Repaired ?? buffer.AsMemory(0, file.Read(entry.Position, buffer.AsSpan(0, entry.LengthBytes)));
     }
 }
 
 /// <summary>The result of the journal replay at startup. Empty after a clean shutdown.</summary>
 /// <param name="LogCount">The number of logs to which batches were restored.</param>
 /// <param name="Bytes">The total size of the restored batches.</param>
-/// <param name="DamagedFiles">Files in which valid entries follow a damaged one.</param>
-/// <param name="Incomplete">Logs that still lack acknowledged batches.</param>
+/// <param name="DamagedFiles">Files with a frame that is beyond repair, and not a torn write.</param>
+/// <param name="Incomplete">Logs that stay closed because they lack acknowledged batches.</param>
 public sealed record JournalReport(int LogCount, long Bytes, IReadOnlyList<string> DamagedFiles, IReadOnlyList<TopicPartition> Incomplete)
 {
     public static JournalReport Empty { get; } = new(0, 0, [], []);

@@ -218,14 +218,11 @@ public sealed class LogDirectory : IDisposable
             return _logs.Unopened.GetValueOrDefault(partition);
     }
 
-    /// <summary>Returns the logs that stay closed because their flushed records are corrupt.</summary>
-    public IReadOnlyList<(TopicPartition Partition, CorruptLogException Damage)> FindCorruptLogs()
+    /// <summary>Returns the logs that could not be opened, each with the error.</summary>
+    public IReadOnlyList<(TopicPartition Partition, Exception Reason)> FindUnopenedLogs()
     {
         lock (_logs.Sync)
-            return
-            [
-                .. _logs.Unopened.Where(log => log.Value is CorruptLogException).Select(log => (log.Key, (CorruptLogException)log.Value)),
-            ];
+            return [.. _logs.Unopened.Select(log => (log.Key, log.Value))];
     }
 
     /// <summary>
@@ -283,6 +280,7 @@ public sealed class LogDirectory : IDisposable
         {
             if (_logs.Current.TryGetValue(partition, out var log))
                 return log;
+            Journal.InvalidateRemoved();
             _logs.Current.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Log, topicId, config, wallClockMs));
             log.Journal.Attach(Journal);
             return log;
@@ -327,7 +325,18 @@ public sealed class LogDirectory : IDisposable
             if (!wasUnopened)
                 return _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Stray);
             _logs.Removed.Rename(_logs.PathOf(partition.ToString()), partition, PartitionDirectoryKind.Stray, delayMs: 0);
+            Journal.ForgetUnopened(partition);
             return true;
+        }
+    }
+
+    /// <inheritdoc cref="DirectoryRecovery.OpenAfterJournalGap"/>
+    public void OpenAfterJournalGap(TopicPartition partition, bool skipsGap)
+    {
+        lock (_logs.Sync)
+        {
+            if (_logs.Unopened.GetValueOrDefault(partition) is CorruptLogException { IsJournalGap: true })
+                _recovery.OpenAfterJournalGap(partition, skipsGap);
         }
     }
 

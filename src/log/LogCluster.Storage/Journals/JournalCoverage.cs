@@ -7,7 +7,7 @@ namespace LogCluster.Storage.Journals;
 internal sealed class JournalCoverage(IDisk disk, string directory)
 {
     private readonly Lazy<ILookup<(TopicPartition, Uuid?), JournalEntry>> _entries = new(() =>
-        Read(disk, directory).ToLookup(entry => (entry.Partition, (Uuid?)entry.TopicId))
+        Read(disk, directory).Where(entry => !entry.IsLost).ToLookup(entry => (entry.Partition, (Uuid?)entry.TopicId))
     );
 
     /// <summary>Returns whether the journal contains all batches of a log from one offset up to another, exclusive.</summary>
@@ -24,12 +24,17 @@ internal sealed class JournalCoverage(IDisk disk, string directory)
         return coveredEnd >= endOffset;
     }
 
+    /// <summary>Returns the end of a log according to its last entry; null if it has none.</summary>
+    public OffsetAndEpoch? EndOf(TopicPartition partition, Uuid? topicId) =>
+        _entries.Value[(partition, topicId)].Select(entry => (OffsetAndEpoch?)new OffsetAndEpoch(entry.End, entry.Epoch)).LastOrDefault();
+
     private static IEnumerable<JournalEntry> Read(IDisk disk, string directory)
     {
-        foreach (var (path, firstFrame, syncMarker) in JournalFile.FindAll(disk, directory))
+        var files = JournalFile.FindAll(disk, directory);
+        foreach (var (path, firstFrame, syncMarker) in files)
         {
             using var file = disk.Open(path, DiskOpen.ReadOnly);
-            foreach (var entry in new JournalReader(file, firstFrame, syncMarker).Read())
+            foreach (var entry in new JournalReader(file, firstFrame, syncMarker, isLast: path == files[^1].Path).Read())
                 yield return entry;
         }
     }

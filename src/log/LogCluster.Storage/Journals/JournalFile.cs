@@ -21,13 +21,14 @@ internal sealed class JournalFile(string path)
     /// <summary>True if the file already existed at startup.</summary>
     public bool IsOld { get; init; }
 
-    /// <summary>True if the file has entries of a log that could not be opened, so the next startup needs it.</summary>
-    public bool IsKept { get; set; }
+    /// <summary>The logs with entries in this file that could not be opened.</summary>
+    public HashSet<ClosedLog> Unopened { get; } = [];
 
-    /// <summary>
-    /// True if some entries could not be replayed because earlier entries are lost. The file is then renamed instead of deleted.
-    /// </summary>
-    public bool HasUnusedEntries { get; set; }
+    /// <summary>True while the next startup needs the file for a log that could not be opened.</summary>
+    public bool IsKept => Unopened.Count > 0;
+
+    /// <summary>True if a frame is beyond repair. The file is then renamed instead of deleted.</summary>
+    public bool IsDamaged { get; set; }
 
     /// <summary>True if the file contains a truncation entry, which may invalidate entries in older files.</summary>
     public bool HasTruncations { get; private set; }
@@ -42,7 +43,9 @@ internal sealed class JournalFile(string path)
 
     public void Note(IJournaledLog log, JournaledEnd end)
     {
-        _ends[log] = end.Offset;
+        // A log may be deleted before its last frame is durable.
+        if (!log.IsClosed)
+            _ends[log] = end.Offset;
         HasTruncations |= end.IsTruncated;
     }
 

@@ -12,12 +12,12 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
 {
     public const int HeaderBytes = 20;
 
-    private const int NumberAt = 4;
-    private const int LengthAt = 12;
-    private const int CrcAt = 16;
+    public const int NumberAt = 4;
+    public const int LengthAt = 12;
+    public const int CrcAt = 16;
 
     /// <summary>The size of an entry with an empty topic name and no batches.</summary>
-    private const int EntryBytesMin = 42;
+    public const int EntryBytesMin = 42;
 
     private static readonly byte[] Zeros = new byte[DirectWriter.BlockBytes];
 
@@ -82,7 +82,7 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
         return _bytes.WrittenSpan;
     }
 
-    private static uint Checksum(ReadOnlySpan<byte> frame) => Crc32C.Append(Crc32C.Compute(frame[..CrcAt]), frame[HeaderBytes..]);
+    public static uint Checksum(ReadOnlySpan<byte> frame) => Crc32C.Append(Crc32C.Compute(frame[..CrcAt]), frame[HeaderBytes..]);
 
     /// <summary>Parses a frame header, and returns the frame number and the size of its entries; null if no frame starts here.</summary>
     public static (long Number, int EntriesBytes)? ReadHeader(ReadOnlySpan<byte> header, int syncMarker) =>
@@ -94,9 +94,11 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
 
     public static bool IsSound(ReadOnlySpan<byte> frame) => BinaryPrimitives.ReadUInt32BigEndian(frame[CrcAt..]) == Checksum(frame);
 
-    /// <summary>Decodes the entries of a journal frame.</summary>
-    /// <param name="position">The byte position of the frame in its file.</param>
-    public static List<JournalEntry> ReadEntries(ReadOnlyMemory<byte> frame, long position)
+    /// <summary>
+    /// Decodes the entries of a journal frame, up to the first malformed entry. Their positions are relative to the frame.
+    /// </summary>
+    /// <param name="isComplete">Whether the entries fill the frame exactly.</param>
+    public static List<JournalEntry> ReadEntries(ReadOnlyMemory<byte> frame, out bool isComplete)
     {
         var entries = new List<JournalEntry>();
         var reader = new WireReader(frame[HeaderBytes..]);
@@ -104,12 +106,19 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
         {
             var partition = new TopicPartition(reader.ReadString(), reader.ReadInt32());
             var (topicId, from, end) = (reader.ReadUuid(), reader.ReadInt64(), reader.ReadInt64());
-            var length = reader.ReadBytes().Length;
-            if (partition.Topic.Length > 0)
-                entries.Add(new JournalEntry(partition, topicId, from, end, position + HeaderBytes + reader.Position - length, length));
+            var batches = reader.ReadBytes();
+            if (reader.Failed || partition.Topic.Length == 0)
+                continue;
+            var isBatch = RecordBatchHeader.TryRead(batches.Span, out var first) == BatchReadStatus.Complete;
+            entries.Add(
+                new JournalEntry(partition, topicId, from, end, HeaderBytes + reader.Position - batches.Length, batches.Length)
+                {
+                    Epoch = isBatch ? first.LeaderEpoch : LeaderEpoch.None,
+                }
+            );
         }
 
-        Invariant.Check(!reader.Failed);
+        isComplete = !reader.Failed;
         return entries;
     }
 
@@ -124,4 +133,14 @@ internal readonly record struct JournaledEnd(long Offset, bool IsTruncated);
 /// </summary>
 /// <param name="Position">The byte position of the batches in the journal file.</param>
 /// <param name="LengthBytes">The size of the batches; 0 for a truncation.</param>
-internal readonly record struct JournalEntry(TopicPartition Partition, Uuid TopicId, long From, long End, long Position, int LengthBytes);
+internal readonly record struct JournalEntry(TopicPartition Partition, Uuid TopicId, long From, long End, long Position, int LengthBytes)
+{
+    /// <summary>The leader epoch of the first batch.</summary>
+    public LeaderEpoch Epoch { get; init; }
+
+    /// <summary>The batches of a repaired frame, which the file does not contain; otherwise null.</summary>
+    public ReadOnlyMemory<byte>? Repaired { get; init; }
+
+    /// <summary>Whether the entry is from a frame beyond repair. It then only shows that its log has reached <see cref="End"/>.</summary>
+    public bool IsLost { get; init; }
+}

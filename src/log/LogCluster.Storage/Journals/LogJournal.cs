@@ -40,6 +40,9 @@ public sealed class LogJournal : IDisposable
     private readonly Action<IOException> _failed;
     private readonly List<JournalFile> _files = [];
     private readonly List<IJournaledLog> _joined = [];
+
+    /// <summary>The removed logs whose entries are still valid. Requires the lock on the file list.</summary>
+    private readonly List<ClosedLog> _removed = [];
     private List<IJournaledLog> _synced = [];
     private JournalFrame _next;
 
@@ -277,12 +280,58 @@ public sealed class LogJournal : IDisposable
     }
 
     /// <summary>
-    /// Drops the references to a deleted log. An idle journal retains its file, and would otherwise keep the log in memory.
+    /// Drops the references to a removed log, and schedules its entries for <see cref="InvalidateRemoved"/>. An idle journal retains its
+    /// file, and would otherwise keep the log in memory.
     /// </summary>
     internal void Forget(IJournaledLog log)
     {
         lock (_files)
+        {
             _files.ForEach(file => file.Forget(log));
+            _removed.Add(new(log.Partition, log.TopicId));
+        }
+    }
+
+    /// <summary>Returns the paths of the files that are retained for a log that could not be opened.</summary>
+    internal HashSet<string> FindFilesOfUnopened(TopicPartition partition)
+    {
+        lock (_files)
+            return [.. _files.Where(file => file.Unopened.Any(log => log.Partition == partition)).Select(file => file.Path)];
+    }
+
+    /// <summary>
+    /// Stops retaining files for a log that could not be opened, and schedules its entries for <see cref="InvalidateRemoved"/>.
+    /// </summary>
+    internal void ForgetUnopened(TopicPartition partition)
+    {
+        lock (_files)
+        {
+            _removed.AddRange(_files.SelectMany(file => file.Unopened).Where(log => log.Partition == partition).Distinct());
+            _files.ForEach(file => file.Unopened.RemoveWhere(log => log.Partition == partition));
+        }
+
+        MaintenanceDue?.Invoke();
+    }
+
+    /// <summary>
+    /// Invalidates the entries of all removed logs with one write. Call it before a log is added to the directory. Until then, recovery
+    /// ignores those entries, because their partitions have no log.
+    /// </summary>
+    internal void InvalidateRemoved()
+    {
+        List<ClosedLog> removed;
+        lock (_files)
+        {
+            removed = [.. _removed];
+            _removed.Clear();
+        }
+
+        if (removed.Count == 0)
+            return;
+        lock (_adding)
+            removed.ForEach(log => _next.Add(log, 0, 0, []));
+        EntryAdded?.Invoke();
+        TrySync();
     }
 
     /// <summary>Notifies the logs whose entries became durable.</summary>
@@ -372,7 +421,7 @@ public sealed class LogJournal : IDisposable
         var spares = new List<string>();
         foreach (var file in files)
         {
-            if (file.HasUnusedEntries)
+            if (file.IsDamaged)
                 _disk.Rename(file.Path, _disk.UnusedPath(file.Path + ".damaged"));
             else if (recycles && !file.IsOld)
                 spares.Add(Spares.Retire(file.Path));
@@ -389,10 +438,15 @@ public sealed class LogJournal : IDisposable
 
     /// <summary>Adopts the journal files from before a crash, after their entries were replayed.</summary>
     /// <param name="nextFrame">A frame number greater than any in the files.</param>
-    internal void Adopt(IEnumerable<JournalFile> files, long nextFrame)
+    /// <param name="removed">The logs with valid entries that no longer exist.</param>
+    internal void Adopt(IEnumerable<JournalFile> files, long nextFrame, IEnumerable<ClosedLog> removed)
     {
         lock (_files)
+        {
             _files.AddRange(files);
+            _removed.AddRange(removed);
+        }
+
         _next = new JournalFrame(nextFrame);
         _syncedFrame = nextFrame - 1;
     }

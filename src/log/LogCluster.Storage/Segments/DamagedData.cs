@@ -40,17 +40,23 @@ internal sealed class DamagedData(IDisk disk, string directory)
     public static int FindSoundBatch(LogSegment segment, int position, int fileBytes, long nextOffset) =>
         BatchSearch.Find(segment.File, position, fileBytes, nextOffset, segment.BaseOffset + int.MaxValue + 1L);
 
-    /// <summary>Returns the offset after a segment's last valid batch from this position on, or else <paramref name="offset"/>.</summary>
-    public static long FindEndOffset(LogSegment segment, int position, int fileBytes, long offset)
+    /// <summary>Returns the end of a log's last valid batch, or else the end of the valid start of its damaged segment.</summary>
+    public static OffsetAndEpoch FindEnd(LogSegment damaged, int fileBytes, LogSegment last, OffsetAndEpoch intactEnd) =>
+        last == damaged
+            ? FindEnd(damaged, damaged.SizeBytes, fileBytes, intactEnd)
+            : FindEnd(last, 0, last.SizeBytes, intactEnd with { Offset = last.BaseOffset });
+
+    /// <summary>Returns the end of a segment's last valid batch from this position on, or else <paramref name="end"/>.</summary>
+    private static OffsetAndEpoch FindEnd(LogSegment segment, int position, int fileBytes, OffsetAndEpoch end)
     {
-        while (FindSoundBatch(segment, position, fileBytes, offset) is var found and >= 0)
+        while (FindSoundBatch(segment, position, fileBytes, end.Offset) is var found and >= 0)
         {
             position = found + 1;
             using var reader = new BatchReader(segment.File, found, fileBytes);
-            while (reader.MoveNext() && reader.IsCrcValid && reader.Header.BaseOffset >= offset)
-                (position, offset) = (reader.NextPosition, reader.Header.NextOffset);
+            while (reader.MoveNext() && reader.IsCrcValid && reader.Header.BaseOffset >= end.Offset)
+                (position, end) = (reader.NextPosition, new(reader.Header.NextOffset, reader.Header.LeaderEpoch));
         }
 
-        return offset;
+        return end;
     }
 }

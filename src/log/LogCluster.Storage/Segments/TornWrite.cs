@@ -7,7 +7,8 @@ namespace LogCluster.Storage.Segments;
 /// checkpoint lags behind the flushes.
 /// <para>
 /// A crash leaves only two traces: the file ends inside a batch, or sectors that never reached the disk read as zeros. An invalid batch
-/// without either trace was therefore written completely.
+/// without either trace was therefore written completely. Records may contain zeros too, so zeros count only if the checksum does not
+/// show that the batch is complete.
 /// </para>
 /// </summary>
 internal static class TornWrite
@@ -25,13 +26,10 @@ internal static class TornWrite
             return true;
         file.Read(position, bytes);
         var isReadable = RecordBatchHeader.TryRead(bytes, out var header) == BatchReadStatus.Complete;
+        var stored = BinaryPrimitives.ReadUInt32BigEndian(bytes[RecordBatchLayout.CrcAt..]);
+        var from = position + RecordBatchLayout.CrcCoveredFrom;
         if (isReadable && header.SizeBytes > fileBytes - position)
-        {
-            // No checksum covers the length. If only the length is wrong, the checksum matches the bytes up to the next batch.
-            var stored = BinaryPrimitives.ReadUInt32BigEndian(bytes[RecordBatchLayout.CrcAt..]);
-            var (from, to) = (position + RecordBatchLayout.CrcAt + sizeof(uint), soundPosition > position ? soundPosition : fileBytes);
-            return file.ChecksumOf(from, to) != stored;
-        }
+            return !HasOnlyWrongLength();
 
         var hasOwnOffset = BinaryPrimitives.ReadInt64BigEndian(bytes) == offset;
         // These bytes never were a batch of this log, and they hide none.
@@ -42,9 +40,23 @@ internal static class TornWrite
         return mayLackSectors
             && (
                 (StartsWithLostSector(file, position, fileBytes) && !(hasOwnOffset && BytesLeftInSector(position) <= sizeof(long)))
-                || HasLostSector(file, position + BytesLeftInSector(position), end)
+                || (HasLostSector(file, position + BytesLeftInSector(position), end) && !IsComplete())
                 || (soundPosition == position && StartsWithLostSector(file, end, fileBytes))
             );
+
+        // No checksum covers the length. If only the length is wrong, the checksum matches the bytes up to the next batch.
+        bool HasOnlyWrongLength() => file.ChecksumOf(from, soundPosition > from ? soundPosition : fileBytes) == stored;
+
+        bool IsComplete()
+        {
+            var computed = file.ChecksumOf(from, end);
+            if (computed == stored || HasOnlyWrongLength())
+                return true;
+            // A lost sector rarely looks like a flipped bit. The usual trace of a crash, a file that ends in zeros, is exempt from that
+            // risk.
+            var endsInZeros = soundPosition < 0 && HasLostSector(file, (end - 1) / SectorBytes * SectorBytes, end);
+            return !endsInZeros && Crc32C.FindFlippedBit(stored, computed, end - from) is not null;
+        }
     }
 
     /// <summary>Checks only a batch header's part of its first sector, because a later write may have filled the rest.</summary>

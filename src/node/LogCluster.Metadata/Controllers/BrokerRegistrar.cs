@@ -114,7 +114,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
         foreach (var key in state.Index.InSyncOf(broker))
         {
             var (topic, partition) = (_image.FindTopic(key.TopicId)!, PartitionOf(key));
-            var awaitsLogs = !isClean && reportsLogs && view.ComparesLogs(topic, partition.Replicas);
+            var awaitsLogs = !isClean && reportsLogs && view.ComparesLogs(partition.Replicas);
             // The broker cannot lead from a lost directory, however many replicas are in sync.
             if (!DirectoryIds.IsOnline(partition.DirectoryOf(broker), directories))
                 incomplete.Add(key);

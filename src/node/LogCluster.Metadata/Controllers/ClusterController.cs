@@ -211,6 +211,9 @@ public sealed class ClusterController : IStateMachine
     /// <inheritdoc cref="ElectionByLogs.BrokersToSurvey"/>
     public IReadOnlyList<BrokerImage> BrokersToSurvey() => ElectionByLogs.BrokersToSurvey(_state);
 
+    /// <inheritdoc cref="ElectionByLogs.ExpectsReports"/>
+    public bool ExpectsLogReports() => ElectionByLogs.ExpectsReports(_state);
+
     /// <summary>Elects leaders where no replica is known to be complete; see <see cref="ElectionByLogs"/>.</summary>
     /// <param name="unreachable">The brokers that send heartbeats, but have not responded to any recent survey.</param>
     public Decision<NoReply> ElectByLogs(

@@ -8,8 +8,8 @@ namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
 /// Decides ElectLeaders. A preferred election moves leadership to the first replica if it is in sync (KIP-183). An unclean election gives a
-/// partition without a leader any active replica, at the risk of losing records (KIP-460). Partitions beyond the limit of one request get
-/// an error.
+/// partition without a leader its most complete active replica, at the risk of losing records (KIP-460). Partitions beyond the limit of one
+/// request get an error.
 /// </summary>
 internal sealed class RequestedElections(ControllerState state)
 {
@@ -69,15 +69,17 @@ internal sealed class RequestedElections(ControllerState state)
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        if (type != Preferred && _view.AwaitsLogs(topic, partition) && state.LogEnds?.Covers(new(topic.Id, index), _view) != true)
+        var key = new TopicIdPartition(topic.Id, index);
+        var usesLogs = type != Preferred && _view.AwaitsLogs(partition) && partition.Replicas.Any(_view.IsActive);
+        if (usesLogs && state.LogEnds?.Covers(key, _view) != true)
             return new Fault(
                 ErrorCode.EligibleLeadersNotAvailable,
                 "The replicas have not reported their log end offsets yet. Retry in a few seconds."
             );
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
-        var reported = type == Preferred ? null : state.LogEnds?.Of(new TopicIdPartition(topic.Id, index), _view);
-        var change = ElectionByLogs.ElectWithoutWaiting(_view, topic, index, reported ?? [])
-            ?? new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
+        var change = usesLogs
+            ? ElectionByLogs.ElectWithoutWaiting(_view, topic, index, [.. state.LogEnds!.Of(key, _view)])
+            : new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
         if (change is null)
         {
             return type == Preferred

@@ -36,6 +36,9 @@ public sealed record PartitionImage
     /// <summary>Whether the leader is still recovering from an unclean election; one of the <see cref="LeaderRecovery"/> values.</summary>
     public sbyte LeaderRecoveryState { get; init; }
 
+    /// <summary>Whether the leader came from an unclean election, and has not checked its log yet.</summary>
+    public bool HasUncleanLeader => Leader != NodeId.None && LeaderRecoveryState == LeaderRecovery.Recovering;
+
     /// <summary>True while a reassignment is in progress (KIP-455).</summary>
     public bool IsMoving => !AddingReplicas.IsEmpty || !RemovingReplicas.IsEmpty;
 

@@ -56,17 +56,23 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
     public bool AllowsUncleanElection(TopicImage topic) => ConfigsOf(topic).UncleanLeaderElectionEnable;
 
     /// <summary>
-    /// Returns whether the logs of these replicas are compared after the last complete one has crashed. Kafka and older releases do not
-    /// report their logs, and a topic that allows unclean elections does not wait.
+    /// Returns whether the logs of these replicas are compared when no complete one is active. Kafka and older releases do not report their
+    /// logs.
     /// </summary>
-    public bool ComparesLogs(TopicImage topic, IReadOnlyList<NodeId> replicas) =>
+    public bool ComparesLogs(IReadOnlyList<NodeId> replicas) =>
         replicas.Count > 1
-        && !AllowsUncleanElection(topic)
         && replicas.All(id => !Image.Brokers.TryGetValue(id, out var broker) || ReleaseLevels.Supports(broker.Features, ReleaseLevel.V013));
 
-    /// <summary>Returns whether a partition has no leader until its replicas have reported their logs.</summary>
-    public bool AwaitsLogs(TopicImage topic, PartitionImage partition) =>
-        partition.IsInDoubt || (!partition.CrashedReplicas.IsEmpty && ComparesLogs(topic, partition.Replicas));
+    /// <summary>Returns whether a partition has no leader, and no active replica can lead without a comparison of the logs.</summary>
+    public bool AwaitsLogs(PartitionImage partition)
+    {
+        var complete =
+            !partition.CrashedReplicas.IsEmpty ? []
+            : partition.InSyncReplicas.IsEmpty ? partition.EligibleLeaderReplicas
+            : partition.InSyncReplicas;
+        var isStuck = partition.Leader == NodeId.None && !complete.Any(replica => CanLead(replica, partition.DirectoryOf(replica)));
+        return partition.IsInDoubt || (isStuck && ComparesLogs(partition.Replicas));
+    }
 
     public Election ElectionFor(TopicImage topic) => AllowsUncleanElection(topic) ? Election.Unclean : Election.Online;
 

@@ -150,7 +150,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         // A broker that this controller has not heard from may be dead, so others come first.
         if (Replicas.Where(IsComplete).OrderBy(cluster.Unheard.Contains).FirstOrDefault(NodeId.None) is var clean && clean != NodeId.None)
             return (clean, false);
-        if (LastKnownLeader() is { } lastKnown && !WaitsForLogs)
+        if (WaitsForLogs)
+            return (NodeId.None, false);
+        if (LastKnownLeader() is { } lastKnown)
             return (lastKnown, true);
         var active = Election switch
         {
@@ -165,8 +167,8 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         return (active, active != NodeId.None);
     }
 
-    /// <summary>Whether a crashed replica must not lead yet, because it would truncate a replica that has more of its records.</summary>
-    private bool WaitsForLogs => Election != Election.UncleanByOperator && cluster.ComparesLogs(topic, Replicas);
+    /// <summary>Whether an incomplete replica must not lead yet, because it might truncate a replica that has more records.</summary>
+    private bool WaitsForLogs => Election != Election.UncleanByOperator && cluster.ComparesLogs(Replicas);
 
     private NodeId First(Func<NodeId, bool> isFit) => Replicas.FirstOrDefault(isFit, NodeId.None);
 
@@ -301,7 +303,7 @@ internal enum Election
     Preferred,
 
     /// <summary>
-    /// As <see cref="Online"/>, but if no complete replica is left, the first active one leads and records may be lost (KIP-460).
+    /// As <see cref="Online"/>, but if no complete replica is left, an active one leads and records may be lost (KIP-460).
     /// </summary>
     Unclean,
 

@@ -161,7 +161,7 @@ public sealed class ControllerClient(
         );
 
     public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
-        ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.ElectLeaders(request));
+        ForwardAsync(request, call, response => response.ErrorCode, local => local.ElectLeadersAsync(request));
 
     public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(
         AlterPartitionReassignmentsRequest request,

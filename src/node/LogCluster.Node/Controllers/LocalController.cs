@@ -16,6 +16,12 @@ public sealed class LocalController(
     VoterAdministration voters
 )
 {
+    private const sbyte UncleanElection = 1;
+
+    /// <summary>How often an unclean election checks for the reports of the logs. The wait outlasts one request of the survey.</summary>
+    private const int ReportChecksMax = 120;
+    private static readonly TimeSpan ReportCheckInterval = TimeSpan.FromMilliseconds(50);
+
     /// <summary>The offset up to which this controller has applied the metadata log, including uncommitted records.</summary>
     public OffsetMonitor Applied => host.Applied;
 
@@ -26,6 +32,21 @@ public sealed class LocalController(
     /// controller is not active.
     /// </summary>
     public Task<TReply> RunAsync<TReply>(Func<ClusterController, long, Decision<TReply>> command) => host.ExecuteAsync(command);
+
+    /// <summary>
+    /// Elects leaders. An unclean election first waits briefly for the <see cref="LogEndSurvey"/> of the active replicas.
+    /// </summary>
+    public async Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request)
+    {
+        for (var i = 0; request.ElectionType == UncleanElection && i < ReportChecksMax; i++)
+        {
+            if (!await RunAsync<bool>((machine, _) => machine.ExpectsLogReports()))
+                break;
+            await raft.LeadershipChanges.DelayAsync(ReportCheckInterval);
+        }
+
+        return await RunAsync((machine, _) => machine.ElectLeaders(request));
+    }
 
     public DescribeQuorumResponse Describe(DescribeQuorumRequest request) =>
         IsActive ? quorum.Describe(request) : throw new LeaderUnavailableException("This node does not lead the metadata quorum.");

@@ -11,8 +11,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Collects log end offsets from the brokers, so that the active controller can elect leaders for partitions without a replica that is
-/// known to be complete. Such partitions follow a crash of the last in-sync replica, <c>recover-quorum</c> or a restored backup.
+/// Collects log end offsets from the brokers, so that the active controller can elect leaders for partitions without an active replica
+/// that is known to be complete. Such partitions follow the failure of the last in-sync replica, <c>recover-quorum</c> or a restored
+/// backup.
 /// </summary>
 /// <param name="applied">The offset of the applied metadata, whose changes start a survey.</param>
 /// <param name="addressOf">Where the controller reaches a broker; null if it has no listener.</param>
@@ -99,10 +100,13 @@ internal sealed class LogEndSurvey(
                 .. from topic in response.Body.Results.SelectMany(directory => directory.Topics)
                 let known = image.FindTopic(topic.Name)
                 from log in topic.Partitions
-                where known is not null && log.EndOffset >= 0
-                select new ReplicaLogEnd(known.Id, log.PartitionIndex, broker.Id, new LeaderEpoch(log.LatestEpoch), log.EndOffset)
+                where known is not null && (log.EndOffset >= 0 || log.IsUnopened)
+                let endOffset = log.EndOffset >= 0 ? log.EndOffset : long.MaxValue
+                select new ReplicaLogEnd(known.Id, log.PartitionIndex, broker.Id, new LeaderEpoch(log.LatestEpoch), endOffset)
                 {
                     IsIntact = log.IsIntact || !runtime.Failpoints.DistrustsCrashedLogs,
+                    IsDamaged = log.DamagedOffset >= 0,
+                    IsUnopened = log.IsUnopened,
                 },
             ];
         }

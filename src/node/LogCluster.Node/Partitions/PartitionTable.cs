@@ -210,7 +210,10 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         var hadDurableTopics = !Durable.IsEmpty;
         if (!MinInSync.HasSameRule(_image, image))
             touched = [.. touched.Union(image.TopicNamesById.Keys)];
+        var unopened = UnopenedLogs.FindAll(directories).Where(IsAssigned).ToList();
         _image = image;
+        foreach (var removed in unopened.Where(name => !IsAssigned(name)))
+            TryChange(removed, () => directories.MarkStray(removed));
         foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
             _preferredDirectories.Remove(gone);
         _missing.RemoveWhere(missing => image.FindTopic(missing.TopicId) is null);
@@ -298,6 +301,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         if (partition.IsLeader && !formerIsr.SequenceEqual(partition.Leadership.InSyncReplicas))
             IsrChanged?.Invoke(partition, formerIsr);
         ReportDirectory(partition, placed);
+        ReplicaIntegrity.UpdateMark(partition, directories, placed, context.Self, isNew: _empty.Contains((topicId, name.Partition)));
         if (placed.InSyncReplicas.Contains(context.Self))
         {
             var wasCopying = _copying.Remove((topicId, name.Partition));
@@ -333,14 +337,10 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
 
         var assigned = placed.DirectoryOf(context.Self);
-        if (directories.OpenFailureOf(name) is { } reason)
+        if (!UnopenedLogs.TryResolve(directories, name, topicId, settings, placed, context.Self))
         {
-            var isReplaced = TryReplace(name, topicId, placed, reason);
-            if (!isReplaced)
-            {
-                _unavailable[(topicId, name.Partition)] = true;
-                return null;
-            }
+            _unavailable[(topicId, name.Partition)] = true;
+            return null;
         }
 
         // The controller learns the directory of a future log before the log moves there, see DirectoryMoves.
@@ -430,21 +430,6 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         if (log.LeaderEpochs.Latest > placed.LeaderEpoch)
             return false;
         directories.Of(log).AssignTopicId(log, topicId);
-        return true;
-    }
-
-    /// <summary>
-    /// Marks a corrupt log as a stray so that it is recopied from the leader, and returns whether it did. An ISR member retains its log,
-    /// because other replicas may rely on it. A log with an I/O error is also retained, because it may open at the next startup.
-    /// The log of a deleted topic with the same name is always replaced.
-    /// </summary>
-    private bool TryReplace(TopicPartition name, Uuid topicId, PartitionImage placed, Exception reason)
-    {
-        var isFormer =
-            reason is CorruptLogException { TopicId: { } known } && known != topicId && !PartitionMetadata.IsDamaged(known, topicId);
-        if (!isFormer && (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self)))
-            return false;
-        directories.MarkStray(name);
         return true;
     }
 
@@ -571,6 +556,12 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             var strays = directories.Logs.Select(log => log.Partition).Distinct().Where(name => !_byName.ContainsKey(name)).ToList();
             foreach (var stray in strays)
                 directories.MarkStray(stray);
+            foreach (var unknown in UnopenedLogs.FindAll(directories).Where(name => !IsAssigned(name)).ToList())
+            {
+                if (TryChange(unknown, () => directories.MarkStray(unknown)))
+                    strays.Add(unknown);
+            }
+
             // The log of an unavailable replica may never come back.
             foreach (
                 var future in directories

@@ -32,6 +32,7 @@ public abstract record Finding
                 or FileSettingOverridden
                 or TopicDefaultDiffers
                 or LogsTruncated
+                or JournalDamaged
                 or RightLost
                 or Ownerless
                 or CronsOwnerless
@@ -158,6 +159,8 @@ public abstract record Finding
     public sealed record LogDamaged(TopicPartition Partition, NodeId Broker, long Offset, string File) : Finding;
 
     public sealed record LogsTruncated(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
+
+    public sealed record JournalDamaged(NodeId Broker, string File) : Finding;
 
     public sealed record ReplicasRefetching(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
 

@@ -161,6 +161,8 @@ public static class NodeChecks
                 problems.Add(new Finding.DiskFailed(directory));
             else if (directory.UsedPercent > percentMax)
                 problems.Add(new Finding.DiskFull(directory) { QueueTopics = await FindQueueTopicsAsync(admin, directory) });
+            if (directory.DamagedJournal is { } journal)
+                problems.Add(new Finding.JournalDamaged(directory.Broker, journal));
             if (directory.Logs.Where(log => log.WasTruncated).Select(log => log.Partition).ToList() is [_, ..] truncated)
                 problems.Add(new Finding.LogsTruncated(directory.Broker, truncated));
             if (directory.Logs.Where(log => log.IsRefetching).Select(log => log.Partition).ToList() is [_, ..] refetching)

@@ -72,6 +72,7 @@ public sealed class DirectoryClient(Cluster cluster)
         {
             IsCordoned = result.IsCordoned,
             StoreProblem = result.StoreProblem is "" ? null : result.StoreProblem,
+            DamagedJournal = result.DamagedJournal is "" ? null : result.DamagedJournal,
         };
 
     private static TierSize? TierOf(DescribeLogDirsResponse.DescribeLogDirsPartition log) =>
@@ -104,6 +105,9 @@ public sealed record LogDirectoryInfo(
 
     /// <summary>The broker-wide problem of tiered storage, as a clause; null if there is none.</summary>
     public string? StoreProblem { get; init; }
+
+    /// <summary>A journal file in which the node's last startup found damage that it could not repair; null if there is none.</summary>
+    public string? DamagedJournal { get; init; }
 
     public long LogBytes => Logs.Sum(log => log.Bytes);
 

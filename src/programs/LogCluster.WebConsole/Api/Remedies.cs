@@ -46,6 +46,7 @@ internal static class Remedies
             Finding.DiskAwaitsBucket f => Broker(f.Disk.Broker),
             Finding.ReplicasRefetching f => Broker(f.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
+            Finding.JournalDamaged f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],
             Finding.MessagesWait f => [.. ForWait(f.Work, f.Reason), Show(f.Work)],
             Finding.Ownerless { Work: var work } =>

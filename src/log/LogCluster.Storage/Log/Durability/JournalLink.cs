@@ -108,13 +108,13 @@ public sealed class JournalLink : IJournaledLog
     }
 
     /// <summary>
-    /// Invalidates a deleted log's journal entries. Otherwise crash recovery could replay them into a new topic of the same name.
+    /// Detaches a removed log. Its entries are invalidated later, so that crash recovery does not replay them into a new log of the same
+    /// name.
     /// </summary>
     internal void Leave()
     {
-        lock (_log.Sync)
-            _tail?.Truncate(0);
-        _journal?.Forget(this);
+        if (_tail is not null)
+            _journal?.Forget(this);
     }
 
     /// <summary>Starts journaling the log's appends. Requires the log's lock.</summary>

@@ -44,6 +44,13 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         if (unflushed.RecoveryPoint == logEndOffset && !unflushed.HasNames)
             return;
         _joinedAt = (logEndOffset, unflushed.NameChanges);
+        // Entries after records that are not durable would look like lost records after a crash.
+        if (unflushed.RecoveryPoint < logEndOffset)
+        {
+            _bypassed = (unflushed.RecoveryPoint, logEndOffset);
+            BypassUpTo(logEndOffset);
+        }
+
         journal.Join(log);
     }
 

@@ -82,7 +82,7 @@ internal sealed class LogLoader
 
     private LoadedLog Load(List<LogSegment> segments)
     {
-        _report.FlushedEndOffset = _options.RecoveryPoint;
+        (_report.FlushedEndOffset, _report.IsMarkedIncomplete) = (_options.RecoveryPoint, _files.HasIncompleteMark);
         var logEndOffset = CheckSegments(segments);
         if (!_files.HasTransactionIndexChecksums && segments.Count > 0)
             logEndOffset = VerifyTransactionIndexes(segments, logEndOffset);
@@ -397,7 +397,12 @@ internal sealed class LogLoader
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
         var truncated = isDamaged && mayTruncate;
         if (truncated)
-            RefuseUnlessTorn(segments, index, fileBytes, endOffset);
+        {
+            var reached = DamagedData.FindEnd(segment, fileBytes, segments[^1], new(endOffset, _epochs.EpochAt(endOffset)));
+            RefuseUnlessTorn(segment, fileBytes, endOffset, reached);
+            _report.TruncatedEndOffset = reached.Offset;
+        }
+
         if (mayTruncate && hadTransactionIndex)
             _disk.DeleteFile(segment.Transactions.Path);
         if (!mayTruncate && !hasIntactIndex && (isShort || segment.SizeBytes < fileBytes))
@@ -466,9 +471,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>Throws unless the log may be truncated after the valid batches of this segment, which end at the offset.</summary>
-    private void RefuseUnlessTorn(List<LogSegment> segments, int index, int fileBytes, long endOffset)
+    private void RefuseUnlessTorn(LogSegment segment, int fileBytes, long endOffset, OffsetAndEpoch reached)
     {
-        var segment = segments[index];
         if (OldMessageSets.IsAt(segment.File, segment.SizeBytes))
             throw PartitionFiles.OldFormat(segment.Path);
         if (
@@ -490,16 +494,8 @@ internal sealed class LogLoader
             && TornWrite.IsAt(segment.File, segment.SizeBytes, fileBytes, endOffset, sound, mayLackSectors: !_options.WasCleanlyClosed)
         )
             return;
-        var last = segments[^1];
-        var reached =
-            last == segment
-                ? DamagedData.FindEndOffset(segment, segment.SizeBytes, fileBytes, endOffset)
-                : DamagedData.FindEndOffset(last, 0, last.SizeBytes, last.BaseOffset);
-        throw new CorruptLogException(
-            segment.Path,
-            new OffsetAndEpoch(endOffset, _epochs.EpochAt(endOffset - 1)),
-            Math.Max(Math.Max(reached, endOffset + 1), _options.RecoveryPoint)
-        );
+        var reachedOffset = Math.Max(Math.Max(reached.Offset, endOffset + 1), _options.RecoveryPoint);
+        throw CorruptLogException.InSegment(segment.Path, endOffset, reached with { Offset = reachedOffset });
     }
 
     private void Truncate(LogSegment segment, int fileBytes, long endOffset)

@@ -21,13 +21,26 @@ public sealed record LogRecoveryReport
     /// <summary>The files in the partition directory that preserve truncated data containing valid batches.</summary>
     public IReadOnlyList<string> DamagedFiles { get; internal set; } = [];
 
+    /// <summary>
+    /// The end of the last valid batch before recovery truncated the log; otherwise 0. The journal may restore those batches.
+    /// </summary>
+    public long TruncatedEndOffset { get; internal set; }
+
     /// <summary>The checkpointed recovery point. If it is above the log end offset, the log may have lost flushed records.</summary>
     public long FlushedEndOffset { get; internal set; }
 
-    /// <summary>Whether recovery has set valid batches aside, or the last records were lost (<see cref="LostRecords"/>).</summary>
+    /// <summary>Whether recovery has set valid batches aside, or records were lost (<see cref="LostRecords"/>).</summary>
     public bool WasTruncated => DamagedFiles.Count > 0 || HasSkippedOffsets;
 
     internal bool HasSkippedOffsets { get; set; }
+
+    /// <summary>
+    /// The first offset that the journal replay has skipped because its entry is lost, with the damaged file; otherwise null.
+    /// </summary>
+    public (long Offset, string File)? JournalGap { get; internal set; }
+
+    /// <summary>Whether the log may lack records that its replica has acknowledged, even if this recovery found no damage.</summary>
+    public bool IsMarkedIncomplete { get; internal set; }
 
     /// <summary>Whether the oldest segment files were missing, so that an empty segment takes their place.</summary>
     internal bool HasLostFirstSegments { get; set; }

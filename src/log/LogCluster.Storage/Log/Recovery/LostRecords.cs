@@ -3,6 +3,25 @@ namespace LogCluster.Storage;
 /// <summary>Handles the offsets of records that a log has lost: because its files were damaged, or its topic was recreated.</summary>
 public static class LostRecords
 {
+    internal const string IncompleteMarkName = "incomplete";
+
+    /// <summary>
+    /// Durably sets or clears <see cref="LogRecoveryReport.IsMarkedIncomplete"/>. The report changes even if the file cannot. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    public static void MarkIncomplete(this PartitionLog log, bool isIncomplete)
+    {
+        if (log.RecoveryReport.IsMarkedIncomplete == isIncomplete)
+            return;
+        log.RecoveryReport.IsMarkedIncomplete = isIncomplete;
+        var path = Path.Combine(log.Directory, IncompleteMarkName);
+        if (isIncomplete)
+            log.Disk.Open(path, DiskOpen.OpenOrCreate).Dispose();
+        else
+            log.Disk.DeleteFile(path);
+        log.Disk.FlushDirectory(log.Directory);
+    }
+
     /// <summary>Returns the log start offset while the oldest segments are missing, until they are repaired; otherwise null.</summary>
     public static long? FindLostStart(this PartitionLog log) =>
         log.RecoveryReport.HasLostFirstSegments && log.View is { Segments: [{ SizeBytes: 0 }, _, ..] } view ? view.LogStartOffset : null;

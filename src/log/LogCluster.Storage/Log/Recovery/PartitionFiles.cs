@@ -12,6 +12,7 @@ internal sealed class PartitionFiles
         CompactionMarkFile.FileName,
         GaplessRange.FileName,
         LeaderEpochCheckpoint.FileName,
+        LostRecords.IncompleteMarkName,
         PartitionMetadata.FileName,
         TransactionIndexChecksums.FileName,
     ];
@@ -40,6 +41,8 @@ internal sealed class PartitionFiles
     public bool HasOrphanedFirstIndex { get; private init; }
 
     public bool HasCompactionMark => _names.Contains(CompactionMarkFile.FileName);
+
+    public bool HasIncompleteMark => _names.Contains(LostRecords.IncompleteMarkName);
 
     public bool HasGaplessRange => _names.Contains(GaplessRange.FileName);
 

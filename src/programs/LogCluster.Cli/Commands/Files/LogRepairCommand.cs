@@ -30,6 +30,10 @@ internal static class LogRepairCommand
         {
             Description = "Repair even if the outcome of a transaction is lost. Consumers may get aborted records or miss committed ones.",
         };
+        var ignore = new Option<bool>("--ignore-journal")
+        {
+            Description = "Repair although journal files exist, because the node could not restore the partition from them.",
+        };
         return new LogctlCommand(
             "repair",
             "Repair the corruption that verify reports. If other replicas are in sync, start the node instead: "
@@ -41,10 +45,13 @@ internal static class LogRepairCommand
             paths,
             execute,
             accept,
-        }.WithChange(common, context => Task.FromResult(Repair(context, context.Get(paths), context.Get(execute), context.Get(accept))));
+            ignore,
+        }.WithChange(common, context =>
+            Task.FromResult(Repair(context, context.Get(paths), context.Get(execute), context.Get(accept), context.Get(ignore)))
+        );
     }
 
-    private static int Repair(CommandContext context, string[] paths, bool executes, bool acceptsUnknownOutcomes)
+    private static int Repair(CommandContext context, string[] paths, bool executes, bool acceptsUnknownOutcomes, bool ignoresJournal)
     {
         var steps = new List<RepairStep>();
         if (executes && Array.Find(paths, path => !DataDirectoryCheck.IsPartition(path)) is { } whole)
@@ -60,10 +67,10 @@ internal static class LogRepairCommand
                 throw new LogctlException($"{directory} is not a data directory: it has no {MetaProperties.FileName}.");
             if (DataDirectoryCheck.IsInUse(directory))
                 throw new LogctlException($"A running node uses {directory}. Stop it first.");
-            if (LogJournal.HasFilesIn(PosixDisk.Instance, directory))
+            if (!ignoresJournal && LogJournal.HasFilesIn(PosixDisk.Instance, directory))
                 throw new LogctlException(
                     $"The journal of {directory} may still contain the damaged records. Start the node, which restores them, and "
-                        + "stop it cleanly before a repair."
+                        + "stop it cleanly before a repair. If the partition stays offline, add --ignore-journal."
                 );
             var report = new VerifyReport(_ => { });
             var check = new DataDirectoryCheck(directory, report);
