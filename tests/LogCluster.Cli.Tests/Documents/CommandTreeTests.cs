@@ -16,6 +16,9 @@ public sealed partial class CommandTreeTests
     private const string ImmediateVerbs =
         "create add register init bind produce publish alter apply set level password use pause resume start stop now";
 
+    /// <summary>This command applies immediately, but requires <c>--execute</c> to remove replicas.</summary>
+    private const string PartlyImmediate = "topics alter";
+
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
 
     private static readonly List<(string Name, string Help)> Commands =
@@ -95,7 +98,10 @@ public sealed partial class CommandTreeTests
         );
         Assert.Equal(
             Commands
-                .Where(command => Has(command.Help, "--dry-run") && (!Has(command.Help, "--execute") || Prompts(command.Help)))
+                .Where(command =>
+                    Has(command.Help, "--dry-run")
+                    && (!Has(command.Help, "--execute") || Prompts(command.Help) || command.Name == PartlyImmediate)
+                )
                 .Select(command => command.Name)
                 .Order(StringComparer.Ordinal),
             ImmediateChanges.Select(change => change.Name).Order(StringComparer.Ordinal)
@@ -105,7 +111,7 @@ public sealed partial class CommandTreeTests
     [Fact]
     public void Every_change_has_execute_unless_it_only_creates_or_configures()
     {
-        Assert.All(Commands.Where(command => Has(command.Help, "--dry-run")), command =>
+        Assert.All(Commands.Where(command => Has(command.Help, "--dry-run") && command.Name != PartlyImmediate), command =>
             Assert.NotEqual(CreatesOrConfigures(command.Name), Has(command.Help, "--execute"))
         );
         // The list is closed: no script depends on a new command, so it must require --execute.

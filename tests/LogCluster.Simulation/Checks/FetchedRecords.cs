@@ -22,7 +22,10 @@ public static class FetchedRecords
         while (batches.MoveNext())
         {
             var header = batches.Current.Header;
-            if (next == fetchOffset ? header.BaseOffset > next || header.LastOffset < next : header.BaseOffset != next)
+            // A broker skips the empty batch at the start of a recreated topic if records follow.
+            if (next == fetchOffset && header.BaseOffset > next && partition.IsRecreated)
+                partition.OnInheritedOffsets(fromOffset: 0, header.BaseOffset);
+            else if (next == fetchOffset ? header.BaseOffset > next || header.LastOffset < next : header.BaseOffset != next)
                 throw cluster.Fail(
                     $"{partition}: a fetch from {fetchOffset} has a batch {header.BaseOffset}-{header.LastOffset} where offset "
                         + $"{next} is next"

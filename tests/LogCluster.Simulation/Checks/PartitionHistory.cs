@@ -92,10 +92,13 @@ public sealed class PartitionHistory
             CertainEnd = Math.Max(CertainEnd, end);
     }
 
+    /// <summary>Whether an earlier topic had the same name.</summary>
+    public bool IsRecreated => _cluster.Topics.Any(other => other.Name == Topic.Name && other.Ordinal < Topic.Ordinal);
+
     /// <summary>A client read an empty batch. Only a recreated topic has one, below all of its records.</summary>
     public void OnInheritedOffsets(long fromOffset, long endOffset)
     {
-        if (fromOffset % int.MaxValue != 0 || !_cluster.Topics.Any(other => other.Name == Topic.Name && other.Ordinal < Topic.Ordinal))
+        if (fromOffset % int.MaxValue != 0 || !IsRecreated)
             throw Fail($"the batch at {fromOffset} is empty, but is not the start of a recreated topic");
         if (_offsetOf.Values.Any(offset => offset < endOffset))
             throw Fail($"the empty batch below {endOffset} hides a record");

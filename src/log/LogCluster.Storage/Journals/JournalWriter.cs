@@ -35,6 +35,7 @@ internal sealed class JournalWriter(IDisk disk, string directory, long fileBytes
 
     /// <summary>Chosen ahead, so that the retry of a failed <see cref="StartFile"/> uses the same file name.</summary>
     private int _nextSyncMarker = markers.Next(1, int.MaxValue);
+    private bool _isNextRecycled;
     private long _limitBytes = Math.Min(FileBytesMin, fileBytesMax);
     private long _startedMs;
 
@@ -135,8 +136,10 @@ internal sealed class JournalWriter(IDisk disk, string directory, long fileBytes
         }
 
         var path = JournalFile.PathOf(directory, firstFrame, _nextSyncMarker);
-        spares.Recycle(path);
-        var file = disk.Open(path, DiskOpen.OpenOrCreate);
+        if (!_isNextRecycled)
+            _isNextRecycled = spares.TryRecycle(path);
+        var file = disk.Open(path, _isNextRecycled ? DiskOpen.Existing : DiskOpen.CreateNew);
+        _isNextRecycled = false;
         if (_file is not null)
             AdaptLimit();
         _file?.Dispose();

@@ -33,13 +33,14 @@ internal sealed class SpareFiles(IDisk disk, string directory, TimeProvider time
         paths.ForEach(_paths.Enqueue);
     }
 
-    /// <summary>Renames a spare file to this path, if there is one.</summary>
-    public void Recycle(string path)
+    /// <summary>Renames a spare file to this path. Returns false if there is none.</summary>
+    public bool TryRecycle(string path)
     {
         if (!_paths.TryDequeue(out var spare) || !disk.FileExists(spare))
-            return;
+            return false;
         Volatile.Write(ref _usedMs, time.MonotonicMs());
         disk.Rename(spare, path);
+        return true;
     }
 
     /// <summary>Deletes the spare files if none was recycled for a while. Returns the time until the next call is due.</summary>
