@@ -28,7 +28,7 @@ public sealed class TuningKeyTests
         "controller.quorum.request.timeout.ms=900",
         "controller.quorum.retry.backoff.ms=200",
         "controller.socket.timeout.ms=1000",
-        "unclean.leader.election.interval.ms=1000",
+        "unclean.leader.election.interval.ms=700",
         Snapshots,
         "metadata.log.max.snapshot.interval.ms=1000",
         "metadata.log.segment.ms=1000",

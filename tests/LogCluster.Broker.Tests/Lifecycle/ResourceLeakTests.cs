@@ -80,6 +80,9 @@ public sealed class ResourceLeakTests
         // A deleted tiered partition leaves a marker, so that a segment whose upload finishes late is still deleted.
         "Shard._partitions",
         "MaterializedView`1._published",
+        // The end offsets of the last thousand deleted topics, for their successors.
+        "DeletedTopicImage.<Topics>k__BackingField",
+        "DeletedTopic.<EndOffsets>k__BackingField",
     ];
 
     internal static IEnumerable<string> AllKinds => Kinds.Keys;
