@@ -62,7 +62,8 @@ public sealed class ScriptedIncidentTests
         consumer.Subscribe("orders");
         consumer.Commit(consumer.Consume(Wait.DefaultTimeout));
         await logctl.UntilAsync("Stuck", "groups diagnose billing", "verdict");
-        Assert.Contains("billing is stuck at offset 1 of orders-", (await logctl.RunAsync("health")).Output, StringComparison.Ordinal);
+        // The group is stuck after its one commit, and at the start of the other partitions.
+        Assert.Matches("billing is stuck at offset [01] of orders-", (await logctl.RunAsync("health")).Output);
         await UntilSumAsync("logcluster_group_lag_records{group=\"billing\"}", sum => sum is > 0 and < Partitions * 2, 1, 2, 3);
         Assert.Equal(1, await SumAsync("logcluster_group_committed_offset{group=\"billing\"}", 1, 2, 3));
         await UntilLoggedAsync(cluster, "Group billing rebalanced in ", " left. Generation: 2, members: 0");

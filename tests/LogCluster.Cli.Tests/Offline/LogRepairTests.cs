@@ -51,6 +51,10 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
             1,
             "Start the node, which restores them"
         );
+
+        var partition = Path.Combine(copy.Path, "plain-0");
+        (await new Logctl().RunAsync($"log repair {partition} --execute --ignore-journal")).EndedWith(0);
+        (await new Logctl().RunAsync($"log verify {partition}")).EndedWith(0);
     }
 
     /// <summary>Otherwise consumers would see the aborted records, and skip later ones.</summary>

@@ -66,7 +66,8 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     public void Resume()
     {
         TopicPartition[] partitions = [new("words", 0), new("words", 1)];
-        var count = partitions.Sum(partition => _consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout).High.Value);
+        var ends = partitions.Select(partition => _consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout).High.Value);
+        var count = ends.Sum(end => end % Rules.OffsetGaps.Default);
         Assert.True(count > WordKinds);
         _consumer.Assign(partitions.Select(partition => new TopicPartitionOffset(partition, Offset.Beginning)));
         while (_words.Count < count)

@@ -13,6 +13,10 @@ public sealed class ApiReferencePageTests
     public async Task The_OpenAPI_description_is_that_of_the_code()
     {
         var builder = HttpServer.CreateBuilder(ApiJson.Default);
+        // openapi-typescript does not support version 3.2.
+        builder.Services.Configure<Microsoft.AspNetCore.OpenApi.OpenApiOptions>("v1", options =>
+            options.OpenApiVersion = Microsoft.OpenApi.OpenApiSpecVersion.OpenApi3_1
+        );
         builder.Services.AddOpenApi(options =>
             options.AddDocumentTransformer(
                 (document, _, _) =>

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using LogCluster.Core;
 using LogCluster.SchemaFormats.Common;
@@ -15,8 +16,14 @@ internal sealed class JsonValidator(WorkBudget workBudget)
 
     public static bool IsMultiple(double value, double factor) =>
         Math.Abs(value) < 1e28 && factor is > 1e-12 and < 1e15 && (Math.Abs(value) < 1e15 || factor < 1)
-            ? (decimal)value % (decimal)factor == 0
+            ? ToDecimal(value) % ToDecimal(factor) == 0
             : double.IsInteger(value / factor) || value % factor == 0;
+
+    /// <summary>
+    /// Rounds to the 15 digits that a double always preserves. A cast would keep the binary error of a number such as 0.0001.
+    /// </summary>
+    private static decimal ToDecimal(double number) =>
+        decimal.Parse(number.ToString("G15", CultureInfo.InvariantCulture), NumberStyles.Float, CultureInfo.InvariantCulture);
 
     /// <summary>Validates a value. Returns the path and the first error, or null if it is valid.</summary>
     /// <param name="evaluated">Receives the evaluated property names or array indexes, if the value is valid.</param>
