@@ -43,7 +43,7 @@ public static class ChecklistText
             ChecklistItem.Defaults => (
                 "the default replication factor is at least 3",
                 $"the replication defaults are too low: {named}",
-                "Run three brokers without these settings in their files, and run: logctl config alter broker --set min.insync.replicas=2"
+                "Run three brokers with none of these in their files, then: logctl config alter broker --set min.insync.replicas=2"
             ),
             ChecklistItem.Replicas => (
                 "every topic has at least 3 replicas",

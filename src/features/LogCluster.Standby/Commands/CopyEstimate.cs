@@ -1,5 +1,4 @@
 using LogCluster.Standby.Following;
-using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
 
 namespace LogCluster.Standby.Commands;

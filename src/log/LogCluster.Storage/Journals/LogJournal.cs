@@ -296,7 +296,11 @@ public sealed class LogJournal : IDisposable
     internal HashSet<string> FindFilesOfUnopened(TopicPartition partition)
     {
         lock (_files)
-            return [.. _files.Where(file => file.Unopened.Any(log => log.Partition == partition)).Select(file => file.Path)];
+            return
+            [
+                with(StringComparer.Ordinal),
+                .. _files.Where(file => file.Unopened.Any(log => log.Partition == partition)).Select(file => file.Path),
+            ];
     }
 
     /// <summary>

@@ -170,7 +170,7 @@ public sealed class OffsetService
         }
     }
 
-    private Task RecordStartsAsync(string groupId, TopicImage topic, Dictionary<int, long> starts) =>
+    private Task<ErrorCode> RecordStartsAsync(string groupId, TopicImage topic, Dictionary<int, long> starts) =>
         _shards.RunAsync(groupId, machine => machine.RecordStarts(groupId, topic, starts), static error => error, _settings.CommitTimeout);
 
     /// <summary>Stores the current offsets of topics as a group's first reads. After a failure, its next fetch or commit retries.</summary>

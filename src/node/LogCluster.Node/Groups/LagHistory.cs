@@ -14,7 +14,7 @@ internal sealed class LagHistory
     private const long KeptMs = 3 * 3_600_000;
 
     private readonly Dictionary<string, (HashSet<string> Topics, List<GroupNotes.Lag> Samples)> _byGroup = new(StringComparer.Ordinal);
-    private HashSet<string> _selected = [];
+    private HashSet<string> _selected = [with(StringComparer.Ordinal)];
 
     public void Add(GroupSample sample)
     {

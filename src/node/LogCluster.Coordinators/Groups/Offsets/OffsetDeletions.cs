@@ -1,6 +1,5 @@
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.Rules;
