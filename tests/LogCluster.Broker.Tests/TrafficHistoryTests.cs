@@ -50,6 +50,7 @@ public sealed class TrafficHistoryTests
     public void The_lag_of_three_hours_is_thinned_out_evenly()
     {
         var history = new LagHistory();
+        history.KeepOnly(["g"]);
         const long EndMs = 8 * 3_600_000;
         for (var atMs = 0L; atMs <= EndMs; atMs += 15_000)
             history.Add(new("g", atMs, [], [new(PartitionLag.Of(new("t", 0), 0, 0, atMs), 0, atMs)]));

@@ -90,7 +90,10 @@ public sealed class WireCompatibilityTests
             SkipsDamage = true,
             AllowsUnauthenticated = true,
             IgnoresDiskSpace = true,
+            OffsetGap = 6,
         };
+        // The previous release skips the last tagged field, which is the offset gap.
+        const string RestoreTags = "04 020101 030101 040101 050400000006";
         Expect(RpcCalls.DescribeBackup, new(), $"00 0101 {Unset} {Unset} {Unset} 01 00 01010101 {Unset} ffffff 00");
         Expect(RpcCalls.StopBackup, new(), $"00 0101 {Unset} {Unset} {Unset} 01 00 01010101 {Unset} ffffff 00");
         Expect(RpcCalls.DescribeRestore, new(), $"00 0101 {Unset} {Unset} {Unset} 01 00 01010101 {Unset} ffffff 00");
@@ -119,12 +122,12 @@ public sealed class WireCompatibilityTests
         Expect(
             RpcCalls.PreviewRestore,
             restore,
-            $"00 0261026b {Unset} {Unset} 0000000000000003 020274 01 026e0276026d0262 0000000000000004 010002 03020101030101040101"
+            $"00 0261026b {Unset} {Unset} 0000000000000003 020274 01 026e0276026d0262 0000000000000004 010002 {RestoreTags}"
         );
         Expect(
             RpcCalls.StartRestore,
             restore,
-            $"00 0261026b {Unset} {Unset} 0000000000000003 020274 01 026e0276026d0262 0000000000000004 010002 03020101030101040101"
+            $"00 0261026b {Unset} {Unset} 0000000000000003 020274 01 026e0276026d0262 0000000000000004 010002 {RestoreTags}"
         );
     }
 
