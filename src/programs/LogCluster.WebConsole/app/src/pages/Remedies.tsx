@@ -3,12 +3,12 @@ import { brokerPath, groupPath, queuePath, topicPath } from "../address";
 import { type Schemas, isReadOnly } from "../api";
 import { type Permission, onCluster, onGroup, onQueue, onTopic, onTransaction } from "../permissions";
 import { AddAcl } from "./Access";
+import { CreateTopic } from "./CreateTopic";
 import { CancelFanOut, FanOut, FinishFanOut } from "./FanOut";
 import { Hold, Reset, Skip } from "./GroupActions";
 import { CancelMove, ElectUnclean, Move } from "./PartitionActions";
 import { HoldQueue, RedriveQueue, SkipMessage } from "./QueueActions";
 import { ChooseDeadLetterTopic, EditPresentSetting, EditSetting, TakeOver } from "./Settings";
-import { CreateTopic } from "./Topics";
 import { AbortOpen } from "./Transactions";
 import { Dialog, GuardedButton, GuardedForm, GuardedLink } from "../parts/dialogs";
 
