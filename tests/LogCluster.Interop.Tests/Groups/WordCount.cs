@@ -65,13 +65,26 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     /// <summary>Continues in a restored or promoted cluster. The counts are checked from the beginning, against its words.</summary>
     public void Resume()
     {
-        TopicPartition[] partitions = [new("words", 0), new("words", 1)];
-        var ends = partitions.Select(partition => _consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout).High.Value);
-        var count = ends.Sum(end => end % Rules.OffsetGaps.Default);
-        Assert.True(count > WordKinds);
-        _consumer.Assign(partitions.Select(partition => new TopicPartitionOffset(partition, Offset.Beginning)));
-        while (_words.Count < count)
-            _words.Add(_consumer.Consume(Wait.DefaultTimeout).Message.Value);
+        // The end offsets do not tell the number of words, because the logs end in an offset gap.
+        using var reader = new ConsumerBuilder<Ignore, string>(
+            new ConsumerConfig(StockClient.Reaching(bootstrap))
+            {
+                GroupId = "check",
+                EnableAutoCommit = false,
+                EnablePartitionEof = true,
+            }
+        ).Build();
+        reader.Assign([new TopicPartitionOffset("words", 0, Offset.Beginning), new("words", 1, Offset.Beginning)]);
+        for (var ended = new HashSet<Partition>(); ended.Count < reader.Assignment.Count; )
+        {
+            var read = reader.Consume(Wait.DefaultTimeout);
+            if (read.IsPartitionEOF)
+                ended.Add(read.Partition);
+            else
+                _words.Add(read.Message.Value);
+        }
+
+        Assert.True(_words.Count > WordKinds);
         _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
     }
 
