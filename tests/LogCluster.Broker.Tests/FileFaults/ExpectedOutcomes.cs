@@ -41,10 +41,9 @@ internal static class ExpectedOutcomes
         {
             "meta.properties" => !IsRefusal(fault),
             "quorum-state" => fault is FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped,
-            // Other controllers have the metadata. Alone, only what was not flushed may go; after a power failure nothing tells that from a
-            // lost log.
+            // Other controllers have the metadata. A lone node detects the loss of flushed records through its log-end file.
             "metadata log" when count > 1 => fault == FileFault.BitFlipped && moment == FaultMoment.AfterStop,
-            "metadata log" => fault == FileFault.BitFlipped || (!IsRefusal(fault) && moment != FaultMoment.AfterCrash),
+            "metadata log" => !IsRefusal(fault),
             _ => false,
         };
         var isRefused = kind switch
