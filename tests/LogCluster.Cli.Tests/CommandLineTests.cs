@@ -54,7 +54,7 @@ public sealed class CommandLineTests
                 .Objects.Select(row => $"{row.GetProperty("name")} {row.GetProperty("current")}")
         );
         (await logctl.RunAsync("context use lokal")).Failed(2, "Did you mean local?");
-        (await logctl.RunAsync("context delete local")).Succeeded();
+        (await logctl.RunAsync("context delete local --execute")).Succeeded();
         (await logctl.RunAsync("topics list")).Failed(1, "No context is selected");
     }
 

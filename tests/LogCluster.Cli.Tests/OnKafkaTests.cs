@@ -94,5 +94,6 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         InspectionScenarios.A_member_that_hangs_is_named(Logctl, kafka.Bootstrap, kafka.NewName("hung"));
 
     [KafkaToolsFact]
-    public async Task A_hold_says_that_it_needs_LogCluster() => (await Logctl.RunAsync("groups hold any")).Failed(1, "requires LogCluster");
+    public async Task A_hold_says_that_it_needs_LogCluster() =>
+        (await Logctl.RunAsync("groups pause any")).Failed(1, "requires LogCluster");
 }

@@ -6,7 +6,7 @@
 {{- $drain := concat (list "logctl" "cluster" "drain" "--execute") $leaving }}
 {{- /* The longest time that logctl accepts is an hour. */}}
 {{- $timeout := min 3600 .Values.terminationGracePeriodSeconds }}
-{{- $forget := concat (list "logctl" "cluster" "forget" "--timeout" (toString $timeout)) $leaving }}
+{{- $forget := concat (list "logctl" "cluster" "forget" "--execute" "--timeout" (toString $timeout)) $leaving }}
 
 {{- /* An upgrade that keeps all nodes needs no cluster that runs. */}}
 {{- $when := "pre-upgrade,pre-rollback" }}

@@ -70,7 +70,7 @@ public static class FindingText
                 ? $"controller {f.Id} last fetched from the leader {Units.Duration(seconds)} ago"
                 : $"controller {f.Id} has not fetched from the leader",
             Finding.BrokersInService f => $"{Plural.Of(f.Count, "broker")} in service"
-                + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
+                + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id} --execute")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
             Finding.ClientStranded f =>
                 $"a client at {f.Host} was sent to {f.GivenAddress}, but has only requested metadata; if that address is unreachable, "

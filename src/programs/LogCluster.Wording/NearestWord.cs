@@ -28,6 +28,8 @@ public static class NearestWord
         ("seek", "reset"),
         ("suspend", "pause"),
         ("unpause", "resume"),
+        ("hold", "pause"),
+        ("release", "resume"),
         ("unhold", "resume"),
         ("trim-prefix", "trim"),
         ("transfer-leadership", "elect-leader"),

@@ -45,7 +45,6 @@ public sealed partial class CommandTreeTests
         ("queues resume", "workers"),
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
-        ("exchanges unbind", "old.delayed old"),
         ("amqp vhosts set", "new"),
         ("amqp users set", "new --generate"),
         ("amqp permissions set", "app --read new"),
@@ -56,7 +55,6 @@ public sealed partial class CommandTreeTests
         ("amqp operator-policies set", "new --pattern new --definition max-length=1"),
         ("schemas register", "old-value order.avsc"),
         ("schemas level", "--set FULL"),
-        ("cluster forget", "2"),
         ("backup start", "/mnt/backups"),
         ("backup now", ""),
         ("backup stop", ""),
@@ -70,10 +68,18 @@ public sealed partial class CommandTreeTests
         ("tenants create", "new --generate"),
         ("security init", "secure"),
         ("acls add", "new read topic/secret"),
-        ("acls delete", "old read topic/secret"),
         ("bench produce", "old"),
         ("context use", "second"),
         ("context set", "third localhost"),
+    ];
+
+    /// <summary>Arguments with which each of these commands would change something, given <c>--execute</c>.</summary>
+    private static readonly (string Name, string Arguments)[] PreviewedChanges =
+    [
+        ("topics delete", "old"),
+        ("exchanges unbind", "old.delayed old"),
+        ("cluster forget", "2"),
+        ("acls delete", "old read topic/secret"),
         ("context delete", "first"),
     ];
 
@@ -98,10 +104,7 @@ public sealed partial class CommandTreeTests
         );
         Assert.Equal(
             Commands
-                .Where(command =>
-                    Has(command.Help, "--dry-run")
-                    && (!Has(command.Help, "--execute") || Prompts(command.Help) || command.Name == PartlyImmediate)
-                )
+                .Where(command => Has(command.Help, "--dry-run") && (!Has(command.Help, "--execute") || command.Name == PartlyImmediate))
                 .Select(command => command.Name)
                 .Order(StringComparer.Ordinal),
             ImmediateChanges.Select(change => change.Name).Order(StringComparer.Ordinal)
@@ -114,31 +117,10 @@ public sealed partial class CommandTreeTests
         Assert.All(Commands.Where(command => Has(command.Help, "--dry-run") && command.Name != PartlyImmediate), command =>
             Assert.NotEqual(CreatesOrConfigures(command.Name), Has(command.Help, "--execute"))
         );
-        // The list is closed: no script depends on a new command, so it must require --execute.
-        Assert.Equal(
-            ["exchanges unbind", "cluster forget", "acls delete", "context delete"],
-            Commands.Where(command => Prompts(command.Help)).Select(command => command.Name)
-        );
 
         // Resuming retention deletes records.
         static bool CreatesOrConfigures(string name) =>
             name is not ("restore resume" or "standby start" or "standby stop") && ImmediateVerbs.Split(' ').Contains(name.Split(' ')[^1]);
-    }
-
-    [Theory]
-    [InlineData("echo n | script -qec 'COMMAND' /dev/null", true, false)]
-    [InlineData("echo y | script -qec 'COMMAND' /dev/null", true, true)]
-    [InlineData("script -qec 'COMMAND --execute' /dev/null", false, true)]
-    [InlineData("COMMAND", false, true)]
-    public async Task A_deletion_that_scripts_run_without_execute_prompts_only_on_a_terminal(string line, bool prompts, bool deletes)
-    {
-        using var directory = new TemporaryDirectory();
-        var contexts = directory.Write("contexts", "current=first\ncontext.first=localhost\ncontext.second=localhost\n");
-        var result = await new Logctl()
-            .With("LOGCLUSTER_CONTEXT", contexts)
-            .RunInShellAsync(line.Replace("COMMAND", $"{Logctl.Executable} context delete second", StringComparison.Ordinal));
-        Assert.Equal(prompts, result.EndedWith(deletes ? 0 : 1).Output.Contains("[y/N]", StringComparison.Ordinal));
-        Assert.NotEqual(deletes, (await File.ReadAllTextAsync(contexts)).Contains("second", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -159,7 +141,7 @@ public sealed partial class CommandTreeTests
         await logctl.LinesAsync("exchanges create --for old");
         await logctl.LinesAsync("offsets commit free --offset old:0=0 --execute");
         await logctl.LinesAsync("offsets commit held --offset old:0=0 --execute");
-        await logctl.LinesAsync("groups hold held");
+        await logctl.LinesAsync("groups pause held");
         await logctl.LinesAsync("queues create workers --topic old");
         await logctl.LinesAsync("users create old --generate");
         await logctl.LinesAsync("acls add old read topic/secret --execute");
@@ -169,14 +151,16 @@ public sealed partial class CommandTreeTests
         foreach (
             var (name, arguments) in ImmediateChanges
                 .Except(AmqpChanges)
+                .Concat(PreviewedChanges)
                 .Append(("partitions elect-leader", "old"))
-                .Append(("topics delete", "old"))
         )
         {
             var result = (await logctl.RunAsync($"{name} {arguments} --dry-run", "input")).Failed(0, "Nothing was changed.");
             Assert.True((result.Output + result.Errors).Count('\n') > 1, $"{name} shows no preview");
         }
 
+        foreach (var (name, arguments) in PreviewedChanges)
+            (await logctl.RunAsync($"{name} {arguments}")).Failed(0, "Use --execute");
         (await logctl.RunAsync("users delete old --dry-run")).Failed(0, "LogCluster closes its connections");
         Assert.Equal(before, await StateAsync());
 
@@ -204,8 +188,6 @@ public sealed partial class CommandTreeTests
             Assert.Equal(before, await logctl.LinesAsync(list));
         }
     }
-
-    private static bool Prompts(string help) => help.Contains("confirmation prompt", StringComparison.Ordinal);
 
     private static bool Has(string help, string option) => help.Contains($"\n  {option} ", StringComparison.Ordinal);
 

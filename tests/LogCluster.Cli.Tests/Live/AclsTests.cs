@@ -28,8 +28,8 @@ public sealed class AclsTests
             Assert.Contains("salaries", await http.GetStringAsync(page), StringComparison.Ordinal);
 
         (await logctl.RunAsync("acls add alice read,write topic/sal*")).Succeeded();
-        (await logctl.RunAsync("acls delete alice write topic/sal*")).Succeeded();
-        (await logctl.RunAsync("acls delete alice read topic/salaries")).Failed(1, "There is no ACL");
+        (await logctl.RunAsync("acls delete alice write topic/sal* --execute")).Succeeded();
+        (await logctl.RunAsync("acls delete alice read topic/salaries --execute")).Failed(1, "There is no ACL");
         (await logctl.RunAsync("acls add alice eat topic/salaries")).Failed(2, "eat is not a known operation");
         Assert.Equal(
             "User:alice,allow,read,topic/sal*,prefixed,*",

@@ -37,13 +37,13 @@ public sealed class BacklogTests
         await member.UntilAsync(() => seen.Count == 2);
         (await logctl.RunAsync("offsets reset billing --topic orders --to 0 --execute")).Failed(1, "logctl groups pause");
 
-        await logctl.LinesAsync("groups hold billing");
+        await logctl.LinesAsync("groups pause billing");
         await logctl.LinesAsync("produce orders", "c");
         await node.RestartAsync(killed: true);
         Assert.Equal(["2 1"], await logctl.ColumnsAsync("offsets reset billing --all-topics --shift -1 --execute", "current", "new"));
         await logctl.UntilAsync("Held", "groups diagnose billing", "verdict");
         Assert.Contains("--unset consumption.held", (await logctl.RunAsync("migrate check")).Output, StringComparison.Ordinal);
-        await logctl.LinesAsync("groups release billing");
+        await logctl.LinesAsync("groups resume billing");
 
         await member.UntilAsync(() => seen.Count >= 4);
         Assert.Equal(["a", "b", "b", "c"], seen);
@@ -58,13 +58,13 @@ public sealed class BacklogTests
         await logctl.LinesAsync("produce jobs", "a");
         var worker = logctl.LinesAsync("consume jobs --share-group workers --follow --count 2");
         await logctl.UntilAsync("1", "offsets lag workers", "committed");
-        await logctl.LinesAsync("groups hold workers");
+        await logctl.LinesAsync("groups pause workers");
         await logctl.UntilAsync("[]", "groups describe workers --members", "partitions");
         await logctl.LinesAsync("produce jobs", "b\nc\nd");
         await logctl.LinesAsync("offsets reset workers --all-topics --to 2 --execute");
         await logctl.LinesAsync("offsets reset workers --all-topics --to 3 --execute");
         await logctl.LinesAsync("offsets undo workers --execute");
-        await logctl.LinesAsync("groups release workers");
+        await logctl.LinesAsync("groups resume workers");
         Assert.Equal(["a", "c"], await worker);
     }
 
@@ -131,7 +131,7 @@ public sealed class BacklogTests
         await logctl.LinesAsync("produce t", "a\nb");
         await logctl.LinesAsync("offsets commit g --offset t:0=1 --execute");
         await InterruptAsync(logctl, FanOut);
-        (await logctl.RunAsync("groups release g")).Failed(1, "paused for a fan-out");
+        (await logctl.RunAsync("groups resume g")).Failed(1, "paused for a fan-out");
         (await logctl.RunAsync("backlog fan-out g other --partitions 2")).Failed(1, "paused for a fan-out of t");
         foreach (var typed in commands.Split("; "))
             await logctl.LinesAsync(typed);

@@ -154,11 +154,11 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
     public async Task A_fan_out_blocks_a_release_in_both()
     {
         var name = await NewGroupAsync();
-        await Logctl.LinesAsync($"groups hold {name}");
+        await Logctl.LinesAsync($"groups pause {name}");
         // The exchange that copies the backlog is the only state of a fan-out.
         await Logctl.LinesAsync($"topics create {name}.backlog.{name}.copier");
 
-        await BothRefuseAsync("paused for a fan-out", $"groups release {name}", HttpMethod.Delete, $"group/hold?name={name}");
+        await BothRefuseAsync("paused for a fan-out", $"groups resume {name}", HttpMethod.Delete, $"group/hold?name={name}");
     }
 
     [Fact]

@@ -41,12 +41,12 @@ public sealed class DrainTests
             }
         });
         (await logctl.RunAsync("cluster drain 3- --execute --throttle 50MB --wait")).Succeeded();
-        (await logctl.RunAsync("cluster forget 3 --timeout 8")).Failed(1, "Node 3 is running");
+        (await logctl.RunAsync("cluster forget 3 --timeout 8 --execute")).Failed(1, "Node 3 is running");
         (await logctl.RunAsync("topics create late --assignment 3:1")).Succeeded();
         await cluster.Nodes[2].TerminateAsync();
-        (await logctl.RunAsync("cluster forget 3")).Failed(1, "Node 3 still has replicas, such as late-0.");
+        (await logctl.RunAsync("cluster forget 3 --execute")).Failed(1, "Node 3 still has replicas, such as late-0.");
         (await logctl.RunAsync("cluster drain 3 --execute")).Succeeded();
-        (await logctl.RunAsync("cluster forget 3-99 --if-running")).Succeeded();
+        (await logctl.RunAsync("cluster forget 3-99 --if-running --execute")).Succeeded();
         await drained.CancelAsync();
         await writing;
         producer.StandardInput.Close();
@@ -84,7 +84,11 @@ public sealed class DrainTests
             (await logctl.RunAsync("config describe broker/1")).Succeeded().Output,
             StringComparison.Ordinal
         );
-        Assert.Contains("was not in the cluster", (await logctl.RunAsync("cluster forget 3")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "was not in the cluster",
+            (await logctl.RunAsync("cluster forget 3 --execute")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
 
         // In an outage, health must not count the controller that has left.
         await cluster.Nodes[1].KillAsync();
@@ -192,7 +196,7 @@ public sealed class DrainTests
     {
         var logctl = new Logctl("127.0.0.1:1,no..name:1");
         (await logctl.RunAsync("cluster drain 3- --execute --if-running --timeout 1")).Succeeded();
-        (await logctl.RunAsync("cluster forget 3- --if-running --timeout 1")).Succeeded();
+        (await logctl.RunAsync("cluster forget 3- --if-running --timeout 1 --execute")).Succeeded();
         (await logctl.RunAsync("cluster drain 3- --execute")).Failed(1, "No broker responds");
         (await logctl.RunAsync("cluster drain three")).Failed(2, "is not a node");
     }

@@ -41,11 +41,11 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         await using var member = new RunningMember(live.Broker.Bootstrap, "idle", "idle", message => printed.Enqueue(message.Value));
         await UntilAssignedAsync("idle", memberCount: 1);
 
-        (await Logctl.RunAsync("groups hold idle")).Failed(1, "no commit for idle-0,");
-        await Logctl.LinesAsync("groups hold idle --uncommitted latest");
+        (await Logctl.RunAsync("groups pause idle")).Failed(1, "no commit for idle-0,");
+        await Logctl.LinesAsync("groups pause idle --uncommitted latest");
         await Logctl.LinesAsync("produce idle -p 0", "a");
         await Logctl.LinesAsync("produce idle -p 1", "b");
-        await Logctl.LinesAsync("groups release idle");
+        await Logctl.LinesAsync("groups resume idle");
 
         await member.UntilAsync(() => printed.Count >= 2);
         Assert.Equal(["a", "b"], printed.Order(StringComparer.Ordinal));
@@ -138,13 +138,13 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         await Logctl.LinesAsync($"produce {name} -p 1", "c\nd");
         await Wait.ForAsync(OffsetsAsync, offsets => offsets is ["2", "2"]);
 
-        await Logctl.LinesAsync($"groups hold {name}");
+        await Logctl.LinesAsync($"groups pause {name}");
         await Logctl.LinesAsync($"produce {name} -p 1", "skipped");
         await Logctl.LinesAsync($"offsets commit {name} --offset {name}:0=1 --offset {name}:1=3 --execute");
         await UntilMoreCommitsAsync();
         Assert.Equal(["1", "3"], await OffsetsAsync());
 
-        await Logctl.LinesAsync($"groups release {name}");
+        await Logctl.LinesAsync($"groups resume {name}");
         await Wait.UntilAsync(() => printed.Count(line => line == "b") == 2);
         await Wait.ForAsync(OffsetsAsync, offsets => offsets[0] == "2");
         await UntilMoreCommitsAsync();

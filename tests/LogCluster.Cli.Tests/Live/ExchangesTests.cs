@@ -40,8 +40,8 @@ public sealed class ExchangesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.LinesAsync($"config alter topic/events --set exchange.deadletter.topic={dead}");
         await Logctl.UntilAsync("refund", $"deadletters show {dead}", "value");
         await Logctl.LinesAsync($"exchanges bind events {topic}:refund.*");
-        await Logctl.LinesAsync($"exchanges unbind events {topic}:order.#");
-        (await Logctl.RunAsync($"exchanges unbind events {topic}:order.#")).Failed(1, $"It has: {topic}:refund.*");
+        await Logctl.LinesAsync($"exchanges unbind events {topic}:order.# --execute");
+        (await Logctl.RunAsync($"exchanges unbind events {topic}:order.# --execute")).Failed(1, $"It has: {topic}:refund.*");
         await Logctl.LinesAsync($"deadletters redrive {dead} --execute");
         Assert.Equal(["refund"], await Logctl.LinesAsync($"consume {topic} --follow --count 1"));
         // The exchange would have waited for the old delay again.

@@ -17,7 +17,11 @@ public sealed class FormerBrokerTests
             (await logctl.RunAsync("health --wait 60s")).Succeeded().Output,
             StringComparison.Ordinal
         );
-        Assert.Contains("stays a controller", (await logctl.RunAsync("cluster forget 3")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "stays a controller",
+            (await logctl.RunAsync("cluster forget 3 --execute")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         await Wait.ForAsync(
             () => logctl.RunAsync("health"),
             health => health.ExitCode == 0 && !health.Output.Contains("only a controller", StringComparison.Ordinal)

@@ -23,11 +23,11 @@ public sealed class QueueCommandTests
         Assert.EndsWith("would discard", (await logctl.LinesAsync("queues skip jobs"))[^1], StringComparison.Ordinal);
         Assert.Equal(["b"], await logctl.ColumnsAsync("queues skip jobs --offset 1 --execute", "value"));
         Assert.Equal(["a", "c"], await logctl.ColumnsAsync("queues peek jobs", "value"));
-        await logctl.LinesAsync("queues hold jobs");
+        await logctl.LinesAsync("queues pause jobs");
         await logctl.UntilAsync("Held 2", "queues describe jobs", "verdict", "ready");
         (await logctl.RunAsync("queues move jobs later")).Failed(0, "Nothing was changed");
         Assert.Equal(["2"], await logctl.ColumnsAsync("queues move jobs later --execute", "messages"));
-        Assert.Equal(["released"], await logctl.ColumnsAsync("queues release jobs", "action"));
+        Assert.Equal(["released"], await logctl.ColumnsAsync("queues resume jobs", "action"));
         await logctl.UntilAsync("0", "queues describe jobs", "ready");
         Assert.Matches("(?s) a +from=test.* c +from=test", (await logctl.RunAsync("queues peek later")).Output);
 

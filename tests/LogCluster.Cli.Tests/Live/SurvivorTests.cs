@@ -171,7 +171,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     [Theory]
     [InlineData("groups list", Missing)]
     [InlineData("offsets lag", Missing)]
-    [InlineData("cluster forget 2", "The controllers have no majority")]
+    [InlineData("cluster forget 2 --execute", "The controllers have no majority")]
     [InlineData("partitions moves", "The controllers have no majority")]
     [InlineData("topics create another", "The controllers have no majority")]
     [InlineData("produce orders --partition 1", "no majority")]

@@ -145,11 +145,11 @@ public sealed class QueueArgumentTests(AmqpFixture node) : IClassFixture<AmqpFix
         await _client.PublishAsync(await _client.DeclareAsync("held"), "job");
         Assert.Contains("has one partition", (await Logctl("topics alter held-queue --partitions 2").TryAsync()).Errors);
         Assert.Matches("NON_EMPTY_GROUP|members", (await Logctl("groups delete held --execute").TryAsync()).Errors);
-        await Logctl("groups hold held").OutputAsync();
+        await Logctl("groups pause held").OutputAsync();
         await _client.ConsumeAsync("held");
         Assert.Null(await _client.GetAsync("held"));
         Assert.Equal(1u, await _client.Channel.MessageCountAsync("held"));
-        await Logctl("groups release held").OutputAsync();
+        await Logctl("groups resume held").OutputAsync();
         await _client.ReceiveUntilAsync("job");
 
         Tool Logctl(string words) => new(Executables.Logctl, [.. words.Split(' '), "-b", node.Bootstrap]);

@@ -48,7 +48,7 @@ public sealed class SecuredAmqpTests : IDisposable
         await Wait.UntilAsync(() => !consumer.IsRunning);
         Assert.Equal("allowed", Assert.Single(reader.Received).Text);
 
-        await files.LogctlAsync(brokers, "acls", "delete", SecurityFiles.User, "all", "topic/orders");
+        await files.LogctlAsync(brokers, "acls", "delete", SecurityFiles.User, "all", "topic/orders", "--execute");
         await AssertRefusedAsync(publisher, () => publisher.PublishAsync("orders", "refused"));
         await Wait.UntilAsync(() => link.IsClosed);
         Assert.Equal("amqp:unauthorized-access", $"{link.Error.Condition}");

@@ -51,7 +51,7 @@ public sealed class RestoreTests
         await using var target = await StartAsync();
         await LogctlAsync(target.Brokers, $"backup verify {minio.BackupAddress} --at {stated:yyyy-MM-ddTHH:mm:ss.fffZ}");
         await LogctlAsync(target.Brokers, $"restore all --from {minio.BackupAddress} --at {stated:yyyy-MM-ddTHH:mm:ss.fffZ} --execute");
-        await LogctlAsync(target.Brokers, "restore release --execute");
+        await LogctlAsync(target.Brokers, "restore resume --execute");
         var (events, copies) = (ReadCommitted(target, "events"), ReadCommitted(target, "copies"));
         Assert.Equal(expected["events"], events.Take(expected["events"].Count()), StringComparer.Ordinal);
         Assert.NotEmpty(expected["copies"]);

@@ -33,7 +33,7 @@ public sealed class StreamsRestoreTests : IDisposable
             else
             {
                 await LogctlAsync($"restore all --from {_directory.FullName}/{life - 1} --execute");
-                await LogctlAsync("restore release --execute");
+                await LogctlAsync("restore resume --execute");
                 application.Resume();
             }
 

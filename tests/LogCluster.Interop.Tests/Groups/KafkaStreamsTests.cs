@@ -49,9 +49,9 @@ public sealed class KafkaStreamsTests
         await node.RestartAsync(killed: true);
         application.Start(1);
         await application.RunUntilAsync(WordCount.Shared);
-        await QuorumText.Logctl(node.Bootstrap, "groups", "hold", "word-count").RunAsync();
+        await QuorumText.Logctl(node.Bootstrap, "groups", "pause", "word-count").RunAsync();
         await application.WaitWithoutTasksAsync();
-        await QuorumText.Logctl(node.Bootstrap, "groups", "release", "word-count").RunAsync();
+        await QuorumText.Logctl(node.Bootstrap, "groups", "resume", "word-count").RunAsync();
         await application.RunUntilAsync(WordCount.Shared);
         await application.CompleteAsync();
     }

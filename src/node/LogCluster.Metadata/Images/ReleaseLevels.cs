@@ -15,7 +15,7 @@ public static class ReleaseLevels
     /// <summary>Returns a description of a registered Apache Kafka broker, running or stopped; null if there is none.</summary>
     public static string? FindKafkaBroker(this MetadataImage image) =>
         image.Brokers.Values.FirstOrDefault(broker => IsKafka(broker.Features)) is { } kafka
-            ? $"broker {kafka.Id} runs Apache Kafka; migrate it to LogCluster, or remove it with logctl cluster forget {kafka.Id}"
+            ? $"broker {kafka.Id} runs Apache Kafka; migrate it to LogCluster, or remove it with logctl cluster forget {kafka.Id} --execute"
             : null;
 
     /// <summary>Returns whether a node that has registered with these features supports a release level.</summary>

@@ -26,7 +26,6 @@ internal static class RestoreEndCommands
             names,
             execute,
         };
-        command.FormerName = "release";
         return command.WithChange(common, async context =>
         {
             var waiting = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!.Unreleased;

@@ -182,15 +182,10 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 /// <summary>A command with examples for its help.</summary>
 internal sealed class LogctlCommand(string name, string description, params string[] examples) : Command(name, description)
 {
-    private Option<bool>? _confirmed;
-
     public IReadOnlyList<string> Examples { get; } = examples;
 
     /// <summary>A hint shown after a usage error, suggesting the command that the user probably meant; null for no hint.</summary>
     public string? Hint { get; set; }
-
-    /// <summary>An earlier name that still works, but does not appear in help or completions; null for none.</summary>
-    public string? FormerName { get; set; }
 
     /// <summary>
     /// Sets the command's handler to <paramref name="action"/>, which returns the exit code. Incomplete output changes exit code 0 to 1.
@@ -220,8 +215,6 @@ internal sealed class LogctlCommand(string name, string description, params stri
         {
             if (context.IsDryRun && execute is not null && context.Get(execute))
                 throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
-            if (_confirmed is not null && !context.IsDryRun && !context.Get(_confirmed))
-                ExecuteOption.ConfirmOnTerminal(Description!);
             var exitCode = await action(context);
             context.NoteGaps();
             if (context.IsDryRun && execute is null)
@@ -235,17 +228,6 @@ internal sealed class LogctlCommand(string name, string description, params stri
 
     /// <summary>Sets a handler, <paramref name="action"/>, that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
-
-    /// <summary>
-    /// Prompts for confirmation on a terminal, unless <c>--execute</c> is given. Use it after <c>WithChange</c>, only for deletions that
-    /// existing scripts run without <c>--execute</c>.
-    /// </summary>
-    public LogctlCommand WithConfirmation()
-    {
-        _confirmed = new("--execute") { Description = "Skip the confirmation prompt, which appears only on a terminal." };
-        Options.Add(_confirmed);
-        return this;
-    }
 
     private LogctlCommand With(CommonOptions common, Func<CommandContext, Task<int>> action)
     {

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
@@ -81,59 +80,5 @@ internal static class WaitOption
                     CommandContext.Errors.WriteLine($"Waiting for brokers. {e.Message}");
             }
         }
-    }
-}
-
-/// <summary><c>--execute</c>: applies a change that is otherwise only previewed; see <see cref="Rule"/>.</summary>
-internal static class ExecuteOption
-{
-    public const string Rule = """
-        Commands that delete, move or overwrite data only show a preview until you add --execute.
-        Commands that create or configure something apply immediately; preview them with --dry-run.
-        That includes adding partitions and shortening retention, which cannot be undone.
-        For compatibility with scripts, acls delete, context delete, exchanges unbind and cluster forget also run
-        without --execute, but then ask for confirmation on a terminal.
-        """;
-
-    public static Option<bool> Create() =>
-        new("--execute") { Description = "Apply the change. Without this option, the command only shows a preview." };
-
-    /// <summary>
-    /// Prompts the user to confirm a change. Throws <see cref="LogctlException"/> if the user declines. Never prompts if a standard stream
-    /// is redirected.
-    /// </summary>
-    public static void ConfirmOnTerminal(string description)
-    {
-        if (Console.IsInputRedirected || Console.IsOutputRedirected || Console.IsErrorRedirected)
-            return;
-        CommandContext.Errors.Write($"{description.Split(". ")[0].TrimEnd('.')}? This takes effect immediately. [y/N] ");
-        if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
-            throw new LogctlException("Nothing was changed. Use --dry-run for a preview, or --execute to skip this prompt.");
-    }
-
-    public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
-
-    /// <summary>
-    /// Prints the warnings of a change. A preview shows all warnings and a reminder to add <c>--execute</c>; an executed change shows only
-    /// side effects.
-    /// </summary>
-    public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
-    {
-        context.Warn(
-            warnings.Where(warning =>
-                !context.Get(execute)
-                || warning
-                    is PlanWarning.GroupCreated
-                        or PlanWarning.GroupOvertaken
-                        or PlanWarning.GroupMoved
-                        or PlanWarning.ChangeUndone
-                        or PlanWarning.FinishedRecordsForgotten
-                        or PlanWarning.OriginsFromHeaders
-                        or PlanWarning.TopicOfQueue
-                        or PlanWarning.RouteLosesOwner
-            )
-        );
-        if (!context.Get(execute))
-            CommandContext.Errors.WriteLine("Nothing was changed. Use --execute to make the change.");
     }
 }

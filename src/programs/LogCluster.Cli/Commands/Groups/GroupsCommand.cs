@@ -341,7 +341,6 @@ internal static class GroupsHoldCommand
             "Where to resume in partitions that have records but no committed offset: earliest, or latest for the current log end offset."
         );
         var command = new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name };
-        command.FormerName = verb == "pause" ? "hold" : "release";
         if (verb == "pause")
             command.Options.Add(uncommitted);
         return command.WithChange(common, async context =>

@@ -23,7 +23,7 @@ internal static class ClusterCommand
             ClusterCheckCommand.Create(common),
             ClusterLogdirsCommand.Create(common),
             ClusterDrainCommand.Create(common),
-            ClusterForgetCommand.Create(common).WithConfirmation(),
+            ClusterForgetCommand.Create(common),
             ClusterFinalizeCommand.Create(common),
             ClusterAdoptStoreCommand.Create(common),
             ClusterAcceptClockCommand.Create(common),

@@ -39,7 +39,7 @@ internal static class ClusterDrainCommand
             {
                 await settings.ExecuteAsync(context, latest => Plan(latest, leaving), move => move.Removing.Any(leaving.Contains));
                 CommandContext.Errors.WriteLine(
-                    $"Done. Stop the drained nodes, and then run: logctl cluster forget {string.Join(' ', leaving)}"
+                    $"Done. Stop the drained nodes, and then run: logctl cluster forget {string.Join(' ', leaving)} --execute"
                 );
             }
 

@@ -22,14 +22,15 @@ internal static class ClusterForgetCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var nodes = new NodeSelection("The ids of the stopped nodes.");
+        var (nodes, execute) = (new NodeSelection("The ids of the stopped nodes."), ExecuteOption.Create());
         var command = new LogctlCommand(
             "forget",
             "Remove stopped nodes from the cluster. It waits up to --timeout for them to stop, and fails if they still host replicas.",
-            "logctl cluster forget 4 5",
-            "logctl cluster forget 4- --timeout 5m"
+            "logctl cluster forget 4 5 --execute",
+            "logctl cluster forget 4- --timeout 5m --execute"
         );
         nodes.AddTo(command);
+        command.Options.Add(execute);
         return command.WithChange(common, async context =>
         {
             var stopped = await nodes.ResolveAsync(context);
@@ -39,10 +40,10 @@ internal static class ClusterForgetCommand
             await context.Cluster.ControllerAsync();
             var named = (await context.Admin.Nodes.DescribeBrokersAsync()).Where(broker => stopped.Contains(broker.Info.Id.Value));
             var formerBrokers = await context.Admin.Nodes.FindFormerBrokersAsync(named, StopTimeMax);
-            foreach (var node in context.IsDryRun ? [] : stopped.Except(formerBrokers))
+            foreach (var node in context.Get(execute) ? stopped.Except(formerBrokers) : [])
                 await UntilStoppedAsync(context.Admin, node);
             await CheckReplicasAsync(context.Admin, stopped);
-            if (context.OnlyPreviews($"forget these nodes once they have stopped: {string.Join(", ", stopped)}"))
+            if (ExecuteOption.OnlyPreviews(context, execute, $"forget these nodes once they have stopped: {string.Join(", ", stopped)}"))
                 return;
             using var rows = context.Rows("node", "action");
             foreach (var node in formerBrokers)

@@ -23,8 +23,8 @@ internal static class ExchangesCommand
         {
             CreateOne(common),
             Describe(common),
-            Bind(common, adds: true),
-            Bind(common, adds: false).WithConfirmation(),
+            Bind(common),
+            Unbind(common),
             Pending(common),
             Cancel(common),
             Commit(common),
@@ -140,24 +140,47 @@ internal static class ExchangesCommand
         return selected;
     }
 
-    private static LogctlCommand Bind(CommonOptions common, bool adds)
+    private static LogctlCommand Bind(CommonOptions common)
     {
-        var (name, verb) = (NameArgument(), adds ? "bind" : "unbind");
-        var bindings = new Argument<string[]>("binding") { Description = $"{BindingHelp}.", Arity = ArgumentArity.OneOrMore };
+        var (name, bindings) = (NameArgument(), BindingsArgument());
         return new LogctlCommand(
-            verb,
-            $"{(adds ? "Add" : "Remove")} bindings. The change also applies to delayed messages.",
-            $"logctl exchanges {verb} events 'audit:#'"
+            "bind",
+            "Add bindings. The change also applies to delayed messages.",
+            "logctl exchanges bind events 'audit:#'"
         )
         {
             name,
             bindings,
         }.WithChange(common, async context =>
         {
-            await new ExchangeClient(context.Admin).ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds, context.IsDryRun);
-            context.OnlyPreviews($"{verb} {string.Join(", ", context.Get(bindings))}");
+            var client = new ExchangeClient(context.Admin);
+            await client.ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds: true, context.IsDryRun);
+            context.OnlyPreviews($"bind {string.Join(", ", context.Get(bindings))}");
         });
     }
+
+    private static LogctlCommand Unbind(CommonOptions common)
+    {
+        var (name, bindings, execute) = (NameArgument(), BindingsArgument(), ExecuteOption.Create());
+        return new LogctlCommand(
+            "unbind",
+            "Remove bindings. The change also applies to delayed messages.",
+            "logctl exchanges unbind events 'audit:#' --execute"
+        )
+        {
+            name,
+            bindings,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var client = new ExchangeClient(context.Admin);
+            await client.ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds: false, !context.Get(execute));
+            ExecuteOption.OnlyPreviews(context, execute, $"unbind {string.Join(", ", context.Get(bindings))}");
+        });
+    }
+
+    private static Argument<string[]> BindingsArgument() =>
+        new("binding") { Description = $"{BindingHelp}.", Arity = ArgumentArity.OneOrMore };
 
     private static LogctlCommand Pending(CommonOptions common)
     {

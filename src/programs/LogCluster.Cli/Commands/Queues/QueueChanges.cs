@@ -248,7 +248,7 @@ internal static class QueueChanges
         var (verb, description) = isHeld
             ? ("pause", "Pause deliveries from a queue. Consumers stay connected, and publishers are not affected.")
             : ("resume", "Resume deliveries from a paused queue.");
-        var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs") { FormerName = isHeld ? "hold" : "release" };
+        var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs");
         return command.WithQueueChange(common, async (context, queue) =>
         {
             var hold = new GroupHold(context.Admin, queue.RequireGroup());

@@ -19,7 +19,7 @@ internal static class AclsCommand
         {
             List(common),
             Add(common),
-            Delete(common).WithConfirmation(),
+            Delete(common),
             Check(common),
         };
 
@@ -74,11 +74,11 @@ internal static class AclsCommand
 
     private static LogctlCommand Delete(CommonOptions common)
     {
-        var words = new AclArguments();
+        var (words, execute) = (new AclArguments(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
             "Delete ACLs. The arguments are the same as for acls add.",
-            "logctl acls delete alice write 'topic/shop.*'"
+            "logctl acls delete alice write 'topic/shop.*' --execute"
         )
         {
             words.User,
@@ -86,13 +86,15 @@ internal static class AclsCommand
             words.Target,
             words.Host,
             words.Deny,
+            execute,
         }.WithChange(common, async context =>
         {
             var acls = words.Read(context);
-            if (context.IsDryRun)
-                Show(context, acls.Intersect(await context.Admin.Acls.ListAsync(new(Principal: acls[0].Principal))));
-            else
+            if (context.Get(execute))
                 await context.Admin.Acls.DeleteExactlyAsync(acls, deleted => Show(context, deleted));
+            else
+                Show(context, acls.Intersect(await context.Admin.Acls.ListAsync(new(Principal: acls[0].Principal))));
+            ExecuteOption.Remind(context, execute);
         });
     }
 

@@ -64,20 +64,28 @@ internal static class ContextCommand
                     file.Write();
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("delete", "Delete a context. The cluster is not affected.", "logctl context delete local") { name }
-                .WithChange(common, context =>
-                {
-                    var file = ContextFile.Read(common.ContextPath(context));
-                    file.AddressesOf(context.Get(name));
-                    file.Contexts.Remove(context.Get(name));
-                    file.ClientFiles.Remove(context.Get(name));
-                    if (file.Current == context.Get(name))
-                        file.Current = null;
-                    if (!context.OnlyPreviews($"delete context {context.Get(name)} from {file.FilePath}"))
-                        file.Write();
-                    return Task.CompletedTask;
-                })
-                .WithConfirmation(),
+            Delete(common, name),
         };
+    }
+
+    private static LogctlCommand Delete(CommonOptions common, Argument<string> name)
+    {
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand("delete", "Delete a context. The cluster is not affected.", "logctl context delete local --execute")
+        {
+            name,
+            execute,
+        }.WithChange(common, context =>
+        {
+            var file = ContextFile.Read(common.ContextPath(context));
+            file.AddressesOf(context.Get(name));
+            file.Contexts.Remove(context.Get(name));
+            file.ClientFiles.Remove(context.Get(name));
+            if (file.Current == context.Get(name))
+                file.Current = null;
+            if (!ExecuteOption.OnlyPreviews(context, execute, $"delete context {context.Get(name)} from {file.FilePath}"))
+                file.Write();
+            return Task.CompletedTask;
+        });
     }
 }

@@ -195,12 +195,10 @@ internal static class TypedWords
     /// <summary>True for an option without a value.</summary>
     public static bool IsSwitch(Option option) => option.ValueType == typeof(bool) || option.Arity.MaximumNumberOfValues == 0;
 
-    /// <summary>Finds a subcommand by its name, alias, former name, or singular as in rpk.</summary>
+    /// <summary>Finds a subcommand by its name, alias, or singular as in rpk.</summary>
     private static Command? Find(Command command, string word) =>
         command.Subcommands.FirstOrDefault(candidate => candidate.Name == word || candidate.Aliases.Contains(word))
-        ?? command.Subcommands.FirstOrDefault(candidate =>
-            candidate.Name == $"{word}s" || (candidate as LogctlCommand)?.FormerName == word
-        );
+        ?? command.Subcommands.FirstOrDefault(candidate => candidate.Name == $"{word}s");
 
     private static WrongCommandLineException UnknownCommand(Command root, Command command, string word, List<string> words)
     {
