@@ -23,9 +23,6 @@ internal sealed record RestorePlan(
     /// <summary>The line in the report for each saved topic id and queue id, except for copies of delay queues.</summary>
     public Dictionary<Uuid, BackupResponse.RestoreItem> Items { get; } = [];
 
-    /// <summary>A broker that still runs release 0.11.0; null without one.</summary>
-    public NodeId? OlderBroker { get; init; }
-
     /// <summary>The key that authenticates the restore point and decrypts its credentials; empty without one.</summary>
     public string Key { get; set; } = "";
 

@@ -33,10 +33,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var selector = new RestorePointSelector(node, request, report.Notes);
         var (archive, selection) = await selector.ChooseAsync();
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
-        var plan = new RestorePlan(request, selector.Address, archive, selection, report)
-        {
-            OlderBroker = await steps.FindOlderBrokerAsync(),
-        };
+        var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         plan.AddDifferences(selector.Differences);
         planner.Authenticate();

@@ -15,7 +15,7 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
     /// <summary>Adds the running groups to the preview, and plans the offsets that they lack.</summary>
     public async Task PlanAsync()
     {
-        var running = plan.OlderBroker is null ? await SendAsync(isPreview: true) : [];
+        var running = await SendAsync(isPreview: true);
         var saved = Topics.SelectMany(topic => topic.Positions).Select(position => position.Group).ToHashSet(StringComparer.Ordinal);
         running.ForEach(group => group.HasCommits |= saved.Contains(group.Name));
         Report(running);
@@ -24,18 +24,11 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
                 topic,
                 running.Where(group => group.HasCommits && group.Topics.Contains(topic.Name)).Select(group => group.Name)
             );
-        if (plan.OlderBroker is { } older && Topics.Any(topic => topic.Name == topic.Saved.Name && topic.Positions.Count > 0))
-            plan.AddDifferences(
-                $"Running groups cannot be paused until broker {older} is upgraded, so they may skip records. "
-                    + "Stop their members before the restore."
-            );
     }
 
     /// <summary>Starts or renews the pause. Throws <see cref="IOException"/> until it has taken effect, so the caller retries.</summary>
     public async Task RequireAsync()
     {
-        if (plan.OlderBroker is not null)
-            return;
         var groups = await SendAsync(isPreview: false);
         Report(groups);
         if (groups.FindAll(group => group is { HasCommits: true, HasRevoked: false }) is [_, ..] pending)

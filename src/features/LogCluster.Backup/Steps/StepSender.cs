@@ -104,25 +104,13 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         return ranges;
     }
 
-    /// <summary>Reads the highest end offset of each deleted log that a live broker remembers; none during an upgrade.</summary>
+    /// <summary>Reads the highest end offset of each deleted log that a live broker remembers.</summary>
     public async Task<List<RestorePoint.DeletedLog>> ReadDeletedLogsAsync()
     {
         var logs = new List<RestorePoint.DeletedLog>();
-        foreach (var broker in await FindOlderBrokerAsync() is null ? node.LiveBrokers : [])
+        foreach (var broker in node.LiveBrokers)
             logs.AddRange((await SendAsync(broker, RpcCalls.DescribeDeletedLogs, new())).Logs);
         return [.. logs.OrderByDescending(log => log.EndOffset).DistinctBy(log => (log.TopicId, log.Partition))];
-    }
-
-    /// <summary>Finds a live broker that runs release 0.11.0, which lacks <see cref="RpcCalls.PauseSubscribers"/>.</summary>
-    public async Task<NodeId?> FindOlderBrokerAsync()
-    {
-        foreach (var broker in node.LiveBrokers.Where(broker => broker != node.Self))
-        {
-            if ((await CallRemoteAsync(broker, RpcCalls.PauseSubscribers, new())).Code == ErrorCode.UnsupportedVersion)
-                return broker;
-        }
-
-        return null;
     }
 
     /// <summary>Sends a step to a broker, which may be this one.</summary>

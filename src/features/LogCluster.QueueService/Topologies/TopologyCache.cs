@@ -23,12 +23,6 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
 {
     private const int RetryPauseMs = 50;
 
-    /// <summary>
-    /// The staleness at which the cache is reloaded. An older cache could miss a tombstone, which compaction removes after an hour.
-    /// This limit covers 0.11.0 leaders, which report no compaction mark.
-    /// </summary>
-    private const int AgeMsMax = 1_200_000;
-
     /// <summary>The time that a failover may take after the session of the former leader has timed out.</summary>
     private const int FailOverMs = 5_000;
 
@@ -225,7 +219,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         var topicId = Topic?.Id;
         var offset = 0L;
         CompactionMark? previousMark = null;
-        for (var heardMs = node.MonotonicMs; !node.IsStopped && Topic?.Id == topicId && node.MonotonicMs - heardMs < AgeMsMax; )
+        while (!node.IsStopped && Topic?.Id == topicId)
         {
             var askedMs = node.MonotonicMs;
             var fetch = new TopologyFetch { Offset = offset, MayWait = askedMs < _leaseStartMs + (TopologyLeases.FencedLeaseMs / 2) };
@@ -245,7 +239,6 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             if (response.NextOffset != offset)
                 Interlocked.Increment(ref _version);
             offset = response.NextOffset;
-            heardMs = askedMs;
             if (offset < response.EndOffset)
                 continue;
             var isNews = !HasLease || state != _state;
