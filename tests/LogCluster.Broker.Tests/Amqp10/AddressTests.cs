@@ -27,15 +27,20 @@ public sealed class AddressTests
     [Fact]
     public void A_burst_of_attaches_does_not_delay_the_declaration_of_another_connection() =>
         Amqp10Nodes.Run(
-            async (_, client, channel) =>
+            async (broker, client, channel) =>
             {
+                await channel.DeclareAsync("first");
+                var created = new List<string>();
+                broker.Node.Replicas!.Partitions.Opened += partition => created.Add(partition.TopicPartition.Topic);
+                // Creations take no virtual time, so the node must find the burst and the declaration waiting.
+                broker.Machine.Pause(TimeSpan.FromMilliseconds(200));
                 var attaches = Enumerable.Range(0, 60).Select(index => client.SenderAsync($"jobs{index}")).ToList();
-                await Task.WhenAny(attaches);
+                await broker.Delay(TimeSpan.FromMilliseconds(100));
 
                 await channel.DeclareAsync("other");
-
-                Assert.InRange(attaches.Count(attach => attach.IsCompleted), 1, 20);
                 await Task.WhenAll(attaches);
+
+                Assert.InRange(created.FindIndex(topic => topic.StartsWith("other", StringComparison.Ordinal)), 0, 20);
             }
         );
 
