@@ -148,6 +148,7 @@ internal sealed class BrokerService : IDisposable
         _replicas.SetStraysAside();
         _ = _runtime.Loops.RunAsync("clock monitor", _clock.RunAsync);
         _replicas.Partitions.Opened = _appendTimes.Request;
+        _replicas.Partitions.MovedAway = _appendTimes.Retain;
         foreach (var partition in _replicas.Partitions.All)
             _appendTimes.Request(partition);
         _ = _runtime.Loops.RunAsync("append times", _appendTimes.RunAsync);

@@ -20,12 +20,17 @@ public sealed class AppendTimeTransfers(NodeId self, PartitionTable partitions, 
     /// <summary>Limits a response to about four megabytes.</summary>
     private const int PartitionsPerRequestMax = 1_000;
 
+    /// <summary>How long the times of a deleted replica stay available.</summary>
+    private const long RetainedMs = 60_000;
+
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly LeaderRouter _router = new(self, "replication", RpcCalls.DescribeAppendTimes.Timeout, replication, runtime);
     private readonly AsyncSignal _opened = new(runtime.Time);
     private readonly Lock _lock = new();
+    private readonly Dictionary<(Uuid TopicId, int Partition), (List<AppendBound> Bounds, long UntilMs)> _retained = [];
     private List<Partition> _pending = [];
+    private long _nextSweepMs;
 
     /// <summary>Queues a replica that was just opened. Never blocks.</summary>
     public void Request(Partition partition)
@@ -39,6 +44,23 @@ public sealed class AppendTimeTransfers(NodeId self, PartitionTable partitions, 
         _opened.Set();
     }
 
+    /// <summary>Retains the times of a replica that moves away. A short move can finish before the new replica requests them.</summary>
+    public void Retain(Partition partition)
+    {
+        var (bounds, monotonicMs) = (BoundsOf(partition.Log), runtime.Time.MonotonicMs());
+        lock (_lock)
+        {
+            if (monotonicMs >= _nextSweepMs)
+            {
+                _nextSweepMs = monotonicMs + RetainedMs;
+                foreach (var (key, _) in _retained.Where(entry => entry.Value.UntilMs < monotonicMs).ToList())
+                    _retained.Remove(key);
+            }
+
+            _retained[(partition.TopicId, partition.TopicPartition.Partition)] = (bounds, monotonicMs + RetainedMs);
+        }
+    }
+
     /// <summary>Serves <see cref="RpcCalls.DescribeAppendTimes"/>. The response omits the logs that this broker lacks.</summary>
     public AppendTimeList Describe(AppendTimeList request) =>
         new()
@@ -46,9 +68,8 @@ public sealed class AppendTimeTransfers(NodeId self, PartitionTable partitions, 
             Logs =
             [
                 .. from wanted in request.Logs.Take(PartitionsPerRequestMax)
-                let log = partitions.Find(wanted.TopicId, wanted.Partition)?.Log
-                where log is not null
-                let bounds = log.Retention.AppendTimes.Describe(log.LogStartOffset, runtime.Clock.DeliveryMs)
+                let bounds = FindBounds(wanted.TopicId, wanted.Partition)
+                where bounds is not null
                 select new AppendTimeList.LogTimes
                 {
                     TopicId = wanted.TopicId,
@@ -80,6 +101,17 @@ public sealed class AppendTimeTransfers(NodeId self, PartitionTable partitions, 
             if (await _opened.WaitAsync(version, failed is [] ? Timeout.InfiniteTimeSpan : RetryInterval) == WaitOutcome.Closed)
                 return;
         }
+    }
+
+    private List<AppendBound> BoundsOf(PartitionLog log) =>
+        log.Retention.AppendTimes.Describe(log.LogStartOffset, runtime.Clock.DeliveryMs);
+
+    private List<AppendBound>? FindBounds(Uuid topicId, int index)
+    {
+        if (partitions.Find(topicId, index) is { } partition)
+            return BoundsOf(partition.Log);
+        lock (_lock)
+            return _retained.GetValueOrDefault((topicId, index)).Bounds;
     }
 
     /// <summary>Returns the replicas to retry.</summary>

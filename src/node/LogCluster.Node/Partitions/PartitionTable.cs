@@ -71,6 +71,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Called under the lock for each replica that was opened or created.</summary>
     public Action<Partition>? Opened { get; set; }
 
+    /// <summary>Called under the lock before a replica is deleted because a reassignment moved it to another broker.</summary>
+    public Action<Partition>? MovedAway { get; set; }
+
     /// <summary>Called under the lock when the ISR of a locally led partition changes. Receives the previous ISR.</summary>
     public Action<Partition, ImmutableArray<NodeId>>? IsrChanged { get; set; }
 
@@ -284,9 +287,10 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         _byId.TryGetValue((topicId, name.Partition), out var partition);
         if (!placed.Replicas.Contains(context.Self))
         {
-            // A reassignment moved it to another broker.
-            if (partition is not null)
-                Remove(partition);
+            if (partition is null)
+                return;
+            TryChange(name, () => MovedAway?.Invoke(partition));
+            Remove(partition);
             return;
         }
 
