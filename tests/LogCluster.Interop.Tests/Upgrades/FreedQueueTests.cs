@@ -21,8 +21,12 @@ public sealed class FreedQueueTests
     public async Task The_previous_release_delivers_exactly_the_open_messages()
     {
         var old = await RollingUpgradeTests.OldNodeAsync();
-        var (node, uri) = await StartAsync();
+        // Only an upgrade that is not finalized can be rolled back, so the previous release creates the cluster.
+        var (node, uri) = await StartAsync(old);
         await using var owner = node;
+        await node.TerminateAsync();
+        node.Executable = Executables.Server;
+        await node.StartAgainAsync();
         await FreeAsync(node, uri, "jobs");
         await FreeAsync(node, uri, "urgent", new() { ["x-max-priority"] = 3 });
         await node.TerminateAsync();
@@ -46,7 +50,7 @@ public sealed class FreedQueueTests
     [Trait("Category", "Slow")]
     public async Task The_share_consumer_of_Kafka_gets_exactly_the_open_messages()
     {
-        var (node, uri) = await StartAsync();
+        var (node, uri) = await StartAsync(Executables.Server);
         await using var owner = node;
         await FreeAsync(node, uri, "jobs");
         await node.RestartAsync(killed: true);
@@ -67,16 +71,18 @@ public sealed class FreedQueueTests
             line.Contains(text, StringComparison.Ordinal)
         );
 
-    private static async Task<(BrokerProcess Node, string Uri)> StartAsync()
+    private static async Task<(BrokerProcess Node, string Uri)> StartAsync(string executable)
     {
         var port = Ports.Free();
-        var node = await BrokerProcess.StartAsync(
+        var node = BrokerProcess.Create(
             $"amqp.listeners=PLAINTEXT://127.0.0.1:{port}",
             "amqp.keep.ms=0",
             "log.roll.ms=5",
             "offsets.topic.num.partitions=1",
             "share.coordinator.state.topic.num.partitions=1"
         );
+        node.Executable = executable;
+        await node.StartAgainAsync();
         return (node, $"amqp://guest:guest@127.0.0.1:{port}");
     }
 
