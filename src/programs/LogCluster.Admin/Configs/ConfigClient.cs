@@ -12,7 +12,7 @@ public sealed class ConfigClient(Cluster cluster)
 
     public async Task ApplyAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
     {
-        var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.ControllerAsync();
+        var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.Quorum.ConnectAsync();
         var request = new IncrementalAlterConfigsRequest { ValidateOnly = validateOnly };
         request.Resources.Add(new() { ResourceType = resource.Type, ResourceName = resource.Name });
         foreach (var (name, operation, value) in changes)

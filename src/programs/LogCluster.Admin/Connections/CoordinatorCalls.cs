@@ -44,7 +44,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
                 throw new AdminException(wrong.Sentence);
             if (!isReplaceable && error is ErrorCode.NetworkException or ErrorCode.CoordinatorNotAvailable)
             {
-                isReplaceable = await cluster.HasControllerAsync();
+                isReplaceable = await cluster.Quorum.HasControllerAsync();
                 if (!isReplaceable)
                     throw NoCoordinator(kind, name, await FindLostAsync(kind, name), hasController: false);
             }
@@ -94,7 +94,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
             // What changes its state is committed by all in-sync replicas, and only a controller can remove a missing one from the ISR.
             while (!await response.CompletesWithinAsync(StorageTimeout, cluster.Time))
             {
-                if (!await cluster.HasControllerAsync() && await FindLostAsync(kind, name) is { } lost)
+                if (!await cluster.Quorum.HasControllerAsync() && await FindLostAsync(kind, name) is { } lost)
                     throw NoCoordinator(kind, name, lost, hasController: false);
             }
 
@@ -150,7 +150,9 @@ public sealed class CoordinatorCalls(Cluster cluster)
         if (!metadata.Topics.TryGetValue(kind.Topic, out var topic))
             return null;
         var partition = topic.Partitions[KeyPartitioner.PartitionOf(name, topic.Partitions.Count)];
-        var silent = await cluster.FindSilentAsync(metadata.Brokers.Values.Where(broker => partition.Replicas.Contains(broker.Id.Value)));
+        var silent = await cluster.Probes.FindSilentAsync(
+            metadata.Brokers.Values.Where(broker => partition.Replicas.Contains(broker.Id.Value))
+        );
         // The metadata omits brokers that the controller has fenced.
         var responding = partition.Replicas.Where(id => metadata.Brokers.ContainsKey(id) && !silent.Contains(id)).ToList();
         var hasLeader = !partition.IsOfflineWithout(silent);
@@ -195,7 +197,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
             var response = call(await cluster.ConnectAsync(node));
             while (!await response.CompletesWithinAsync(StorageTimeout, cluster.Time))
             {
-                if (!await cluster.HasControllerAsync())
+                if (!await cluster.Quorum.HasControllerAsync())
                     return [with(StringComparer.Ordinal)];
             }
 

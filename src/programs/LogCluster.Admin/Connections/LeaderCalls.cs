@@ -61,7 +61,7 @@ public sealed class LeaderCalls(Cluster cluster)
                 break;
             // Without a controller no other leader will come.
             if (!isElectionPossible && retries.Exists(retry => retry.Error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable))
-                isElectionPossible = await cluster.HasControllerAsync();
+                isElectionPossible = await cluster.Quorum.HasControllerAsync();
             awaited = retries;
             if (cluster.Gaps.HasNoController || HasWrongAddress(retries) || delay.IsOver)
                 return retries;
@@ -86,8 +86,8 @@ public sealed class LeaderCalls(Cluster cluster)
             .. partitions.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
         ]);
         var leaders = partitions.Select(partition => LeaderOf(metadata, partition).Value).ToHashSet();
-        var silent = await cluster.FindSilentAsync(metadata.Brokers.Values.Where(broker => leaders.Contains(broker.Id.Value)));
-        if (silent.Count == 0 || await cluster.HasControllerAsync())
+        var silent = await cluster.Probes.FindSilentAsync(metadata.Brokers.Values.Where(broker => leaders.Contains(broker.Id.Value)));
+        if (silent.Count == 0 || await cluster.Quorum.HasControllerAsync())
             return partitions;
         foreach (var id in silent)
             cluster.Gaps.AddBroker(id);

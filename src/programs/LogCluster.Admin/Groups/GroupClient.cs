@@ -14,7 +14,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     public async Task<IReadOnlyList<GroupInfo>> ListAsync()
     {
         var brokers = await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Group);
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         var lists = await Task.WhenAll(
             brokers
                 .Where(broker => !silent.Contains(broker.Id.Value))

@@ -38,7 +38,7 @@ public sealed record ClusterFacts(
         var health = await HealthReport.RunAsync(admin, diskPercentMax: 100, cancellation);
         return new(
             [.. health.Where(check => !check.IsHealthy).Select(check => check.Area)],
-            (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters.Count ?? 0,
+            (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters.Count ?? 0,
             brokers,
             await ReadTopicsAsync(admin),
             await admin.Directories.DescribeAsync()

@@ -14,7 +14,7 @@ internal static class ExchangeChecks
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin)
     {
         var (client, problems) = (new ExchangeClient(admin), new List<Finding>());
-        var (exchanges, silent) = (await client.FindAsync(), await admin.Cluster.FindSilentAsync());
+        var (exchanges, silent) = (await client.FindAsync(), await admin.Cluster.Probes.FindSilentAsync());
         // Another check reports partitions without a leader.
         foreach (
             var exchange in exchanges.Where(exchange => !exchange.Topic.Partitions.Any(partition => partition.IsOfflineWithout(silent)))

@@ -107,7 +107,7 @@ internal static class GroupChecks
     /// <summary>Finds the brokers whose group memory pool is nearly full. Kafka and older brokers report no pool.</summary>
     private static async Task<IEnumerable<Finding>> FindFullPoolsAsync(Cluster cluster)
     {
-        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.FindSilentAsync());
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.Probes.FindSilentAsync());
         return (await Task.WhenAll(brokers.Select(id => CheckAsync(new(id))))).OfType<Finding>();
 
         async Task<Finding?> CheckAsync(NodeId broker)

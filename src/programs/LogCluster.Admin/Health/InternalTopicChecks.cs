@@ -25,7 +25,7 @@ internal static class InternalTopicChecks
         List<Finding> problems = [];
         if (present.Count == 0)
             return (new Finding.NoInternalTopics(), problems);
-        var silent = await admin.Cluster.FindSilentAsync();
+        var silent = await admin.Cluster.Probes.FindSilentAsync();
         var policies = await admin.Configs.ReadTopicsAsync(present.Select(shape => shape.Topic), PolicyKey);
         var broker = metadata.Brokers.Values.FirstOrDefault(candidate => !silent.Contains(candidate.Id.Value));
         foreach (var (topic, replicationKey) in present)

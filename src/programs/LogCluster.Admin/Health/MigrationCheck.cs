@@ -116,7 +116,7 @@ public static class MigrationCheck
         var paused = metadata.Topics.Values.Where(topic =>
             topic.Partitions.Any(partition => partition.Replicas.Count <= minima.GetValueOrDefault(topic.Name, 1))
         );
-        var quorum = await admin.Cluster.DescribeQuorumAsync();
+        var quorum = await admin.Cluster.Quorum.DescribeAsync();
         return (new Finding.RollPauses([.. paused.Select(topic => topic.Name)], quorum.Partition.CurrentVoters.Count), []);
     }
 

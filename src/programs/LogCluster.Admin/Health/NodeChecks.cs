@@ -15,7 +15,7 @@ public static class NodeChecks
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> ControllersAsync(AdminClient admin)
     {
-        if (await admin.Cluster.TryDescribeQuorumAsync() is { } quorum)
+        if (await admin.Cluster.Quorum.TryDescribeAsync() is { } quorum)
             return (Describe(quorum), Silent(quorum));
         if (!admin.Cluster.Gaps.HasNoController)
             return (new Finding.ControllersUnknown(), []);
@@ -60,11 +60,11 @@ public static class NodeChecks
     {
         if (cluster.Gaps.RunningElsewhere is { } known)
             return known;
-        var silent = await cluster.FindSilentAsync();
-        if (silent.Count == 0 || !await cluster.HasControllerAsync())
+        var silent = await cluster.Probes.FindSilentAsync();
+        if (silent.Count == 0 || !await cluster.Quorum.HasControllerAsync())
             return new HashSet<int>();
         await Task.Delay(TimeSpan.FromSeconds(QuorumInfo.ResponseSecondsMax), cluster.Time);
-        var quorum = await cluster.TryDescribeQuorumAsync();
+        var quorum = await cluster.Quorum.TryDescribeAsync();
         return cluster.Gaps.RunningElsewhere = silent
             .Where(id => id != cluster.Gaps.WrongAddress?.Broker && quorum?.SecondsSinceFetch(id) < QuorumInfo.ResponseSecondsMax)
             .ToHashSet();
@@ -135,7 +135,7 @@ public static class NodeChecks
     /// <summary>Finds the brokers that have suspended deletion because of their clock. Kafka and 0.11.0 brokers never do.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> ClocksAsync(Cluster cluster)
     {
-        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.FindSilentAsync());
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.Probes.FindSilentAsync());
         var findings = await Task.WhenAll(brokers.Select(id => CheckClockAsync(cluster, new(id))));
         return (findings.OfType<Finding.DeletionDeferred>().FirstOrDefault(), [.. findings.OfType<Finding.ClockUntrusted>()]);
     }
@@ -184,12 +184,12 @@ public static class NodeChecks
     /// </summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> CertificatesAsync(Cluster cluster)
     {
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         var (expiries, problems) = (new List<DateTimeOffset>(), new List<Finding>());
         foreach (var broker in (await cluster.DescribeAsync([])).Brokers.Values.Where(broker => !silent.Contains(broker.Id.Value)))
         {
             // An older connection would not show a renewed certificate.
-            using var connection = await cluster.OpenAsync(cluster.AddressOf(broker), cluster.Timeout);
+            using var connection = await cluster.Connections.OpenAsync(cluster.AddressOf(broker), cluster.Timeout);
             var certificate = connection.Certificate;
             Invariant.Check(certificate is not null);
             expiries.Add(certificate.NotAfter);

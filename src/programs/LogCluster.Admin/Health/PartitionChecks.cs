@@ -19,7 +19,7 @@ internal static class PartitionChecks
         var unreachable = await FindDownAsync(admin.Cluster);
         var unreadable = places.Where(place => place.Info.IsOfflineWithout(unreachable)).ToList();
         // Only a controller can remove a silent replica from an ISR, and until then no record with acks=all is committed.
-        var isStuck = unreachable.Count > 0 && !await admin.Cluster.HasControllerAsync();
+        var isStuck = unreachable.Count > 0 && !await admin.Cluster.Quorum.HasControllerAsync();
         var stuck = places.Where(place => isStuck && place.Info.InSync.Any(unreachable.Contains));
         var unwritable = unreadable
             .Union(stuck)
@@ -161,11 +161,11 @@ internal static class PartitionChecks
     }
 
     private static async Task<HashSet<int>> FindDownAsync(Cluster cluster) =>
-        [.. (await cluster.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];
+        [.. (await cluster.Probes.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];
 
     /// <summary>Lists the moves in progress, which only an active controller knows.</summary>
     private static async Task<IReadOnlyList<MoveUnderWay>> FindMovesAsync(AdminClient admin) =>
-        await admin.Cluster.TryDescribeQuorumAsync() is null ? [] : await admin.Reassignments.ListAsync();
+        await admin.Cluster.Quorum.TryDescribeAsync() is null ? [] : await admin.Reassignments.ListAsync();
 
     private static List<Finding> Problem(List<PartitionPlace> places, Func<List<TopicPartition>, Finding> finding) =>
         places.Count == 0 ? [] : [finding(places.ConvertAll(place => place.Id))];

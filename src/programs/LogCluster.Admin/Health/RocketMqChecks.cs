@@ -18,7 +18,7 @@ internal static class RocketMqChecks
             is not [_, ..] found
         )
             return findings;
-        var silent = await admin.Cluster.FindSilentAsync();
+        var silent = await admin.Cluster.Probes.FindSilentAsync();
         // Another check reports partitions without a leader.
         foreach (var topic in found.Where(topic => !topic.Partitions.Any(partition => partition.IsOfflineWithout(silent))))
         {

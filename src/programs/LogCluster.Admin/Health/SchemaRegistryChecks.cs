@@ -12,7 +12,7 @@ internal static class SchemaRegistryChecks
         if (!metadata.Topics.TryGetValue(RegistryCall.Topic, out var topic))
             return (null, []);
         var (enabledCount, problems) = (0, new List<Finding>());
-        foreach (var broker in metadata.Brokers.Keys.Except(await admin.Cluster.FindSilentAsync()))
+        foreach (var broker in metadata.Brokers.Keys.Except(await admin.Cluster.Probes.FindSilentAsync()))
         {
             if (await admin.Configs.ReadAsync(ResourceName.Broker(new(broker)), RegistryCall.ListenerKey) is { Length: > 0 })
                 enabledCount++;

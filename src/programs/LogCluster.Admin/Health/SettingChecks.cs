@@ -43,7 +43,7 @@ internal static class SettingChecks
     /// <summary>Compares the settings of the responding brokers. A caller that may not describe them gets no findings.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin)
     {
-        var silent = await admin.Cluster.FindSilentAsync();
+        var silent = await admin.Cluster.Probes.FindSilentAsync();
         var settings = new List<(int Broker, Setting Setting)>();
         foreach (var id in (await admin.Cluster.DescribeAsync([])).Brokers.Keys.Except(silent))
         {

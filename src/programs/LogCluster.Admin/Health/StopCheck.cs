@@ -13,7 +13,7 @@ internal static class StopCheck
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, NodeId node)
     {
-        var quorum = await admin.Cluster.TryDescribeQuorumAsync();
+        var quorum = await admin.Cluster.Quorum.TryDescribeAsync();
         if (quorum is null && admin.Cluster.Gaps.HasNoController)
             return (null, [new Finding.NoTakeover()]);
         var voters = VotersOf(quorum);

@@ -88,9 +88,9 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
             _leader = NodeId.None;
             if (error == ErrorCode.NetworkException && cluster.Gaps.WrongAddress is { } wrong)
                 throw new AdminException(wrong.Sentence);
-            if (error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable && !await cluster.WaitForControllerAsync())
+            if (error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable && !await cluster.Quorum.WaitForControllerAsync())
                 throw LeaderCalls.NoLeaderEver(partition);
-            if (error == ErrorCode.RequestTimedOut && !await cluster.WaitForControllerAsync())
+            if (error == ErrorCode.RequestTimedOut && !await cluster.Quorum.WaitForControllerAsync())
                 throw new AdminException(
                     $"{partition}: an in-sync replica does not respond, and the controllers have no majority to remove it from the "
                         + "ISR. The leader has the records and may still commit them.",
@@ -138,9 +138,9 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
     /// <summary>True if an in-sync replica is missing, and no controller is there to remove it from the ISR.</summary>
     private async Task<bool> LacksReplicaForGoodAsync()
     {
-        if (await cluster.HasControllerAsync())
+        if (await cluster.Quorum.HasControllerAsync())
             return false;
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         return (await cluster.DescribeAsync([partition.Topic]))
                 .Require(partition.Topic)
                 .Find(partition.Partition)

@@ -161,7 +161,7 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
 
     private static async Task RequireControllerAsync(Cluster cluster)
     {
-        if (!await cluster.WaitForControllerAsync())
+        if (!await cluster.Quorum.WaitForControllerAsync())
             throw new AdminException("The controllers have no majority, so they cannot allocate a producer id.", AdminFault.NoProducerId);
     }
 }

@@ -22,7 +22,7 @@ public sealed class ControllerProbe(Cluster cluster)
     /// </summary>
     public async Task<IReadOnlyList<ControllerStatus>> FindAsync()
     {
-        if (await cluster.TryDescribeQuorumAsync() is not { } quorum)
+        if (await cluster.Quorum.TryDescribeAsync() is not { } quorum)
             return cluster.Gaps.HasNoController ? [.. (await ProbeAsync()).Where(controller => controller.Id > 0)] : [];
         return
         [
@@ -42,7 +42,7 @@ public sealed class ControllerProbe(Cluster cluster)
     /// </summary>
     public async Task<IReadOnlyList<ControllerStatus>> ProbeAsync()
     {
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         if ((await cluster.DescribeAsync([])).Brokers.Values.FirstOrDefault(broker => !silent.Contains(broker.Id.Value)) is not { } witness)
             return [];
         var asked = await Task.WhenAll((await AddressesAsync(witness)).Select(AskAsync));
@@ -93,7 +93,7 @@ public sealed class ControllerProbe(Cluster cluster)
     {
         try
         {
-            using var connection = await cluster.OpenAsync(address, DefaultTimeout);
+            using var connection = await cluster.Connections.OpenAsync(address, DefaultTimeout);
             using var response = await connection.SendAsync(
                 new DescribeClusterRequest { EndpointType = BrokerConnection.ControllerEndpoints }
             );

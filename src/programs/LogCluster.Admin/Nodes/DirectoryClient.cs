@@ -10,7 +10,7 @@ public sealed class DirectoryClient(Cluster cluster)
     public async Task<IReadOnlyList<LogDirectoryInfo>> DescribeAsync()
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         var directories = await Task.WhenAll(
             brokers
                 .Where(broker => !silent.Contains(broker.Id.Value))

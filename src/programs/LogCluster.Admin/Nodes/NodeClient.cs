@@ -14,7 +14,7 @@ public sealed class NodeClient(Cluster cluster)
     public async Task<IReadOnlyList<BrokerState>> DescribeBrokersAsync()
     {
         var brokers = await RegisteredBrokersAsync();
-        var silent = await cluster.FindSilentAsync(brokers.Select(broker => broker.Info));
+        var silent = await cluster.Probes.FindSilentAsync(brokers.Select(broker => broker.Info));
         foreach (var (info, _) in brokers.Where(broker => !broker.IsFenced && silent.Contains(broker.Info.Id.Value)))
             cluster.Gaps.AddBroker(info.Id.Value);
         return [.. brokers.Select(broker => new BrokerState(broker.Info, broker.IsFenced, !silent.Contains(broker.Info.Id.Value)))];
@@ -100,9 +100,9 @@ public sealed class NodeClient(Cluster cluster)
     /// </summary>
     public async Task<bool> ForgetAsync(int node)
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         var isBroker = await UnregisterBrokerAsync(node);
-        var voters = (await cluster.DescribeQuorumAsync()).Partition.CurrentVoters.FindAll(voter => voter.ReplicaId == node);
+        var voters = (await cluster.Quorum.DescribeAsync()).Partition.CurrentVoters.FindAll(voter => voter.ReplicaId == node);
         foreach (var voter in voters)
         {
             using var removed = await controller.SendAsync(
@@ -123,7 +123,7 @@ public sealed class NodeClient(Cluster cluster)
     /// <summary>Unregisters a broker without changing the controller quorum. Returns false if the broker was not registered.</summary>
     public async Task<bool> UnregisterBrokerAsync(int node)
     {
-        using var response = await (await cluster.ControllerAsync()).SendAsync(new UnregisterBrokerRequest { BrokerId = node });
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(new UnregisterBrokerRequest { BrokerId = node });
         if (response.Body.ErrorCode != ErrorCode.BrokerIdNotRegistered)
             response.Body.ErrorCode.ThrowIfError($"Broker {node}", response.Body.ErrorMessage);
         return response.Body.ErrorCode == ErrorCode.None;
@@ -147,7 +147,7 @@ public sealed class NodeClient(Cluster cluster)
                 .Where(broker => broker is { IsFenced: true, Responds: false })
                 .Select(broker => broker.Info.Id.Value)
                 .ToList();
-            return gone.Count > 0 && await cluster.TryDescribeQuorumAsync()!.IfAllowedAsync<QuorumInfo>() is { } quorum
+            return gone.Count > 0 && await cluster.Quorum.TryDescribeAsync()!.IfAllowedAsync<QuorumInfo>() is { } quorum
                 ? gone.FindAll(id => quorum.IsVoter(id) && quorum.SecondsSinceFetch(id) < QuorumInfo.ResponseSecondsMax)
                 : [];
         }

@@ -28,7 +28,7 @@ public sealed class AclClient(Cluster cluster)
     /// <summary>Creates ACLs. An existing ACL is not an error, and an invalid ACL does not prevent the others.</summary>
     public async Task AddAsync(IReadOnlyList<Acl> acls)
     {
-        using var response = await (await cluster.ControllerAsync()).SendAsync(
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(
             new CreateAclsRequest { Creations = [.. acls.Select(acl => acl.ToCreation())] }
         );
         foreach (var (acl, result) in acls.Zip(response.Body.Results))
@@ -38,7 +38,7 @@ public sealed class AclClient(Cluster cluster)
     /// <summary>Deletes the ACLs that match the filters, and returns them.</summary>
     public async Task<IReadOnlyList<Acl>> DeleteAsync(IEnumerable<AclFilter> filters)
     {
-        using var response = await (await cluster.ControllerAsync()).SendAsync(
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(
             new DeleteAclsRequest { Filters = [.. filters.Select(filter => filter.ToDeletion())] }
         );
         foreach (var result in response.Body.FilterResults)

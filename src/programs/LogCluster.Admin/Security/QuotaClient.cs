@@ -36,7 +36,7 @@ public sealed class QuotaClient(Cluster cluster)
                     Remove = rate is null,
                 }
             );
-        using var response = await (await cluster.ControllerAsync()).SendAsync(new AlterClientQuotasRequest { Entries = [entry] });
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(new AlterClientQuotasRequest { Entries = [entry] });
         foreach (var result in response.Body.Entries)
             result.ErrorCode.ThrowIfError($"The quotas of {entity}", result.ErrorMessage);
     }

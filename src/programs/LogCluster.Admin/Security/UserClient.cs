@@ -55,7 +55,7 @@ public sealed class UserClient(Cluster cluster)
     public async Task SetPasswordAsync(string user, string password)
     {
         // One connection for all: a new one might have to authenticate with the password that has just changed.
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         foreach (var mechanism in ScramMechanism.All)
         {
 #pragma warning disable RS0030 // A salt must be unpredictable.
@@ -78,7 +78,7 @@ public sealed class UserClient(Cluster cluster)
     /// </summary>
     public async Task DeleteAsync(string user)
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         foreach (var mechanism in ScramMechanism.All)
             await AlterAsync(controller, new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }] });
     }

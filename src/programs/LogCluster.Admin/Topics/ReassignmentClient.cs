@@ -21,7 +21,7 @@ public sealed class ReassignmentClient(Cluster cluster)
         bool keepsFactor = false
     )
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         var request = new AlterPartitionReassignmentsRequest
         {
             TimeoutMs = cluster.TimeoutMs,
@@ -56,7 +56,7 @@ public sealed class ReassignmentClient(Cluster cluster)
     /// <summary>Lists the moves in progress, in the order of their partitions.</summary>
     public async Task<IReadOnlyList<MoveUnderWay>> ListAsync()
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         using var response = await controller.SendAsync(
             new ListPartitionReassignmentsRequest { TimeoutMs = cluster.TimeoutMs, Topics = null }
         );
@@ -111,7 +111,7 @@ public sealed class ReassignmentClient(Cluster cluster)
     /// </summary>
     public async Task<ElectLeadersResponse> ElectLeadersAsync(IEnumerable<TopicPartition>? partitions, bool isUnclean = false)
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         using var response = await controller.SendAsync(
             new ElectLeadersRequest
             {

@@ -92,7 +92,7 @@ public sealed class TopicClient(Cluster cluster)
                 Assignments = assignments,
             }
         );
-        using var response = await (await cluster.ControllerAsync()).SendAsync(request);
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(request);
         response.Body.Results[0].ErrorCode.ThrowIfError($"Topic {topic}", response.Body.Results[0].ErrorMessage);
     }
 
@@ -178,7 +178,7 @@ public sealed class TopicClient(Cluster cluster)
             request.Topics.Add(topic);
         }
 
-        using var response = await (await cluster.ControllerAsync()).SendAsync(request);
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(request);
         return response.Body.Topics.ConvertAll(topic => new TopicOutcome(
             topic.Name,
             topic.TopicId,
@@ -192,7 +192,7 @@ public sealed class TopicClient(Cluster cluster)
     /// <summary>Deletes topics by id, so that a new topic with the same name survives. Returns the outcome for each.</summary>
     internal async Task<List<TopicOutcome>> DeleteAsync(IReadOnlyList<TopicInfo> topics)
     {
-        var controller = await cluster.ControllerAsync();
+        var controller = await cluster.Quorum.ConnectAsync();
         using var response = await controller.SendAsync(
             new DeleteTopicsRequest
             {

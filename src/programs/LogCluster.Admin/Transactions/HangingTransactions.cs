@@ -152,7 +152,7 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
     private async Task RequireCoordinatorsAsync()
     {
         var metadata = await cluster.DescribeAsync([CoordinatorKind.TransactionTopic]);
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         if (
             metadata
                 .Topics.GetValueOrDefault(CoordinatorKind.TransactionTopic)

@@ -21,7 +21,7 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         var brokers = isWanted is null
             ? await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Transaction)
             : (await cluster.DescribeAsync([])).Brokers.Values;
-        var silent = await cluster.FindSilentAsync();
+        var silent = await cluster.Probes.FindSilentAsync();
         var lists = await Task.WhenAll(
             brokers
                 .Where(broker => !silent.Contains(broker.Id.Value))

@@ -40,7 +40,7 @@ internal static class ClusterApi
         {
             var brokers = await admin.Nodes.DescribeBrokersAsync();
             var disks = await admin.Directories.DescribeAsync();
-            var quorum = await admin.Cluster.TryDescribeQuorumAsync();
+            var quorum = await admin.Cluster.Quorum.TryDescribeAsync();
             return new NodeList(
                 [
                     .. brokers.Select(broker => new BrokerRow(

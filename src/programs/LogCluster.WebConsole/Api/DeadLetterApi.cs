@@ -30,7 +30,7 @@ internal static class DeadLetterApi
     private static Task<View<WaitingLetters[]>> WaitingAsync(Session session) => session.ViewAsync("waiting dead letters", async admin =>
         {
             var topics = (await admin.Cluster.DescribeAsync(await new DeadLetterClient(admin).FindTopicsAsync())).Topics.Values;
-            var (silent, rows) = (await admin.Cluster.FindSilentAsync(), new List<WaitingLetters>());
+            var (silent, rows) = (await admin.Cluster.Probes.FindSilentAsync(), new List<WaitingLetters>());
             foreach (var topic in topics)
                 rows.Add(
                     topic.CountOffline(silent) > 0

@@ -72,7 +72,7 @@ internal static class TopicListApi
     {
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
         var atMs = admin.Cluster.Time.MonotonicMs();
-        var silent = await admin.Cluster.FindSilentAsync();
+        var silent = await admin.Cluster.Probes.FindSilentAsync();
         var extents = await TopicSurvey.RunAsync(admin, topics);
         var lags = (await MeasureGroupsAsync(admin))
             .Where(group => !group.Description.IsRedriveLedger)

@@ -121,7 +121,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         var id = new NodeId(controller.Id);
         try
         {
-            using var connection = await context.Cluster.OpenAsync(controller.Address, ControllerTimeout);
+            using var connection = await context.Cluster.Connections.OpenAsync(controller.Address, ControllerTimeout);
             var configuration = await ConfigClient.ReadAllAsync(connection, ResourceName.Broker(id));
             bundle.Add($"nodes/{id}/configuration.txt", string.Concat(configuration.Select(entry => $"{entry.Name}={entry.Value}\n")));
             await _pages.AddAsync(id, controller.Address.Host, connection);

@@ -59,7 +59,7 @@ internal static class ProduceCommand
         var reachable = await context.Cluster.Leaders.WithoutLostAsync(targets);
         if (reachable.Count == 0)
         {
-            if (!await context.Cluster.WaitForControllerAsync())
+            if (!await context.Cluster.Quorum.WaitForControllerAsync())
                 throw LeaderCalls.NoLeaderEver(targets[0]);
             // It was only a slow election. Other leaders will come, so nothing is missing.
             context.Cluster.Gaps.Take();

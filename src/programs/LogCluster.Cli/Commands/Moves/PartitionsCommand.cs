@@ -258,7 +258,7 @@ internal static class PartitionsMovesCommand
             context => WatchOption.RunAsync(context, watch, async () =>
                 {
                     // A display does not wait for controllers that may never come back.
-                    if (!await context.Cluster.HasControllerAsync())
+                    if (!await context.Cluster.Quorum.HasControllerAsync())
                         throw new LogctlException("The controllers have no majority, so reassignments are stalled. See: logctl health");
                     var moves = await context.Admin.Reassignments.ListAsync();
                     using var rows = context.List(

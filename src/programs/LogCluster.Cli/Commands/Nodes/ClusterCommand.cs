@@ -71,7 +71,7 @@ internal static class ClusterDescribeCommand
         var brokers = await context.Admin.Nodes.DescribeBrokersAsync();
         var metadata = await context.Cluster.DescribeAsync(null);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToList();
-        var quorum = await context.Cluster.TryDescribeQuorumAsync();
+        var quorum = await context.Cluster.Quorum.TryDescribeAsync();
         var controllers = quorum?.Partition.CurrentVoters.FindAll(voter => brokers.All(broker => broker.Info.Id.Value != voter.ReplicaId))
             ?? [];
         var programs = await context.Admin.Nodes.FindProgramsAsync(brokers, controllers.ConvertAll(voter => voter.ReplicaId));
@@ -168,7 +168,7 @@ internal static class ClusterDescribeCommand
     {
         var metadata = await context.Cluster.DescribeAsync([]);
         using var rows = context.Rows("broker", "key", "api", "versionMin", "versionMax", "usedByLogctl");
-        var silent = await context.Cluster.FindSilentAsync();
+        var silent = await context.Cluster.Probes.FindSilentAsync();
         foreach (var broker in metadata.Brokers.Values.Where(broker => !silent.Contains(broker.Id.Value)))
         {
             var connection = await context.Cluster.ConnectAsync(broker.Id);

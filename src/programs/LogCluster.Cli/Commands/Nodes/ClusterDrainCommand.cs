@@ -57,7 +57,7 @@ internal static class ClusterDrainCommand
     /// </summary>
     private static async Task CheckControllersAsync(AdminClient admin, IReadOnlySet<int> leaving)
     {
-        var voters = (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters ?? [];
+        var voters = (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters ?? [];
         var stayingCount = voters.Count(voter => !leaving.Contains(voter.ReplicaId));
         if (stayingCount < voters.Count && stayingCount <= voters.Count / 2)
             throw new LogctlException(

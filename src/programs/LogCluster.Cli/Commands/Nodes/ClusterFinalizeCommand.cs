@@ -95,7 +95,7 @@ internal static class ClusterFinalizeCommand
 
     private static async Task RaiseAsync(AdminClient admin, List<(string Feature, short Level, short Possible)> raises)
     {
-        var controller = await admin.Cluster.ControllerAsync();
+        var controller = await admin.Cluster.Quorum.ConnectAsync();
         using var response = await controller.SendAsync(
             new UpdateFeaturesRequest
             {

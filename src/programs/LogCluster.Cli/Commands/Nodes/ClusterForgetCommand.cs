@@ -37,7 +37,7 @@ internal static class ClusterForgetCommand
             if (stopped.Count == 0)
                 return;
             // Without one, nothing says which nodes have stopped.
-            await context.Cluster.ControllerAsync();
+            await context.Cluster.Quorum.ConnectAsync();
             var named = (await context.Admin.Nodes.DescribeBrokersAsync()).Where(broker => stopped.Contains(broker.Info.Id.Value));
             var formerBrokers = await context.Admin.Nodes.FindFormerBrokersAsync(named, StopTimeMax);
             foreach (var node in context.Get(execute) ? stopped.Except(formerBrokers) : [])
@@ -80,7 +80,7 @@ internal static class ClusterForgetCommand
         admin.Cluster.Gaps.Take();
         if (broker is { IsFenced: false } or { Responds: true })
             return true;
-        var replicas = (await admin.Cluster.DescribeQuorumAsync()).Replicas.Select(replica => replica.Replica).ToList();
+        var replicas = (await admin.Cluster.Quorum.DescribeAsync()).Replicas.Select(replica => replica.Replica).ToList();
         var wallClockMs = replicas.Max(replica => replica.LastFetchTimestamp);
         return replicas.Exists(replica => replica.ReplicaId == node && wallClockMs - replica.LastFetchTimestamp < SilenceMsMin);
     }

@@ -85,7 +85,7 @@ internal sealed class NodeSelection
     private static async Task<IEnumerable<int>> FindAllAsync(AdminClient admin)
     {
         var brokers = await admin.Nodes.DescribeBrokersAsync();
-        var voters = (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters ?? [];
+        var voters = (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters ?? [];
         // A node may have stopped permanently.
         admin.Cluster.Gaps.Take();
         return brokers.Select(broker => broker.Info.Id.Value).Concat(voters.Select(voter => voter.ReplicaId));

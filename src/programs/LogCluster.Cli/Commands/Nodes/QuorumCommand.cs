@@ -53,7 +53,7 @@ internal static class QuorumDescribeCommand
 
     private static async Task ShowAsync(CommandContext context)
     {
-        if (await context.Cluster.TryDescribeQuorumAsync() is not { } quorum)
+        if (await context.Cluster.Quorum.TryDescribeAsync() is not { } quorum)
         {
             await ShowWithoutLeaderAsync(context);
             return;
@@ -191,7 +191,7 @@ internal static class QuorumRemoveCommand
                 VoterId = context.Get(id),
                 VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
             };
-            var quorum = await context.Cluster.DescribeQuorumAsync();
+            var quorum = await context.Cluster.Quorum.DescribeAsync();
             if (
                 !quorum.Partition.CurrentVoters.Exists(voter =>
                     voter.ReplicaId == request.VoterId && voter.ReplicaDirectoryId == request.VoterDirectoryId

@@ -61,7 +61,7 @@ internal static class TopicsListCommand
             var metadata = await context.Cluster.DescribeAsync(typed.Length == 0 ? null : typed);
             foreach (var name in typed)
                 metadata.Require(name);
-            var silent = await context.Cluster.FindSilentAsync();
+            var silent = await context.Cluster.Probes.FindSilentAsync();
             using var rows = context.List("No topics.", "topic", "partitions", "replicas", "underReplicated", "offline", "id");
             foreach (var topic in metadata.Topics.Values.Where(topic => typed.Length > 0 || context.Get(internals) || !topic.IsInternal))
             {
@@ -146,7 +146,7 @@ internal static class TopicsDescribeCommand
         );
         if (names.Length == 0)
             topics = [.. topics.Where(topic => !topic.IsInternal)];
-        var silent = await context.Cluster.FindSilentAsync();
+        var silent = await context.Cluster.Probes.FindSilentAsync();
         var places = await filter.ApplyAsync(
             context,
             [.. topics.SelectMany(topic => topic.Places).Where(place => selected?.Contains(place.Id) != false)],
