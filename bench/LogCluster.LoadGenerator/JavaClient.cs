@@ -9,7 +9,7 @@ internal sealed class JavaClient : IDisposable
     private readonly string _source;
     private readonly Process _process;
 
-    /// <param name="source">The name of a file in the directory Queues.</param>
+    /// <param name="source">The path of a Java file, relative to the project.</param>
     public JavaClient(string source, string classPath, params string[] arguments)
     {
         _source = source;
@@ -23,7 +23,7 @@ internal sealed class JavaClient : IDisposable
         )!;
     }
 
-    public static string PathOf(string source) => Path.Combine(AppContext.BaseDirectory, "Queues", source);
+    public static string PathOf(string source) => Path.Combine(AppContext.BaseDirectory, source);
 
     public async Task<string> AskAsync(string line)
     {

@@ -1,4 +1,4 @@
-using LogCluster.LoadGenerator.Rabbits;
+using LogCluster.LoadGenerator.Amqp;
 
 namespace LogCluster.LoadGenerator.Cores;
 

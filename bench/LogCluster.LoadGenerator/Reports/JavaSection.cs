@@ -1,5 +1,4 @@
 using System.Globalization;
-using LogCluster.LoadGenerator.Queues;
 
 namespace LogCluster.LoadGenerator.Reports;
 
@@ -103,7 +102,7 @@ internal sealed class RocketMqSection(ReportOptions options) : JavaSection(optio
     public override async Task<(string PeerVersion, List<Row> Rows)> MeasureAsync()
     {
         using var broker = await JavaBroker.StartRocketMqAsync(JavaBroker.RocketMqClassPath!, PeerPort);
-        using var client = new JavaClient("RocketMqWorkloads.java", JavaBroker.RocketMqClassPath!);
+        using var client = new JavaClient("RocketMq/RocketMqWorkloads.java", JavaBroker.RocketMqClassPath!);
         (string, string, Target)[] workloads =
         [
             ("async 256", "256 in flight", Target.AtLeast(1)),
@@ -134,7 +133,7 @@ internal sealed class ArtemisSection(ReportOptions options) : JavaSection(option
     public override async Task<(string PeerVersion, List<Row> Rows)> MeasureAsync()
     {
         using var broker = await JavaBroker.StartArtemisAsync(JavaBroker.ArtemisClassPath!, PeerPort);
-        using var client = new JavaClient("JmsWorkloads.java", ClientClassPath);
+        using var client = new JavaClient("Jms/JmsWorkloads.java", ClientClassPath);
         (string, string, Target)[] workloads =
         [
             ("send 1000", "1,000 in flight", Target.AtLeast(1)),

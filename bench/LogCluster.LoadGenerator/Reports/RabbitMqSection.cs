@@ -1,5 +1,5 @@
 using System.Text;
-using LogCluster.LoadGenerator.Rabbits;
+using LogCluster.LoadGenerator.Amqp;
 
 namespace LogCluster.LoadGenerator.Reports;
 

@@ -1,3 +1,4 @@
+using LogCluster.LoadGenerator.Backups;
 using LogCluster.LoadGenerator.Tiering;
 
 namespace LogCluster.LoadGenerator.Reports;

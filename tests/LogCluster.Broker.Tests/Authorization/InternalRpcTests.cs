@@ -1,7 +1,7 @@
 using System.Text;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
-using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.SchemaRegistry;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;

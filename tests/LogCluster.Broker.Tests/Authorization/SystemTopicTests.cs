@@ -1,5 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
-using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.SchemaRegistry;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;

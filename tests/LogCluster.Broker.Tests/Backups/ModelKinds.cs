@@ -1,7 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
-using LogCluster.Broker.Tests.Registrations;
 using LogCluster.Broker.Tests.RocketMq;
+using LogCluster.Broker.Tests.SchemaRegistry;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;

@@ -1,6 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Tests.Lifecycle;
-using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.SchemaRegistry;
 using LogCluster.Broker.Tests.Standbys;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Images;

@@ -187,7 +187,7 @@ public sealed class RunningGroupTests
     [Fact]
     public void A_trim_resumes_the_group_while_it_waits_for_the_followers()
     {
-        using var trial = new Effects.Trial([1, 2], [("offsets.topic.replication.factor", "1")], ("min.insync.replicas", "2"));
+        using var trial = new SettingEffects.Trial([1, 2], [("offsets.topic.replication.factor", "1")], ("min.insync.replicas", "2"));
         var cluster = trial.Cluster;
         cluster.Run(() => trial.PutAsync());
         cluster.Stop(2);

@@ -1,10 +1,10 @@
-using LogCluster.Broker.Tests.Registrations;
+using LogCluster.Broker.Tests.SchemaRegistry;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
-using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
+using static LogCluster.Broker.Tests.SchemaRegistry.RegistryCalls;
 
 namespace LogCluster.Broker.Tests.Backups;
 

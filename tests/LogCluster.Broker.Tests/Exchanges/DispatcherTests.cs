@@ -1,5 +1,5 @@
 using System.Text;
-using LogCluster.Broker.Tests.Store;
+using LogCluster.Broker.Tests.ExchangeStore;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.DeliveryEngine.Routing;

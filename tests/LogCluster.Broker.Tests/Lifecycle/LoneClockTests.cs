@@ -1,7 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Amqp;
-using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;

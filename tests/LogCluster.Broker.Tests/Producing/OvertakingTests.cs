@@ -1,5 +1,5 @@
-using LogCluster.Broker.Tests.Effects;
 using LogCluster.Broker.Tests.Gateways;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Node.Records;

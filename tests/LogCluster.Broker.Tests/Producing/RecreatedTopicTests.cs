@@ -1,5 +1,5 @@
 using LogCluster.Broker.Tests.Backups;
-using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;

@@ -1,5 +1,5 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 

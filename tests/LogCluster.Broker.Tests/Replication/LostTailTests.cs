@@ -1,4 +1,4 @@
-using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;

@@ -1,7 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Topics;
-using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.SettingEffects;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Replication.InSync;
