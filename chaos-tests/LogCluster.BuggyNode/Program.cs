@@ -34,7 +34,7 @@ var amqp = bug switch
     "forgets-settlements-at-a-fail-over" => new AmqpFailpoints { RepeatsSettlements = false },
     _ => null,
 };
-var queueProbe = amqp is not null ? new() { Amqp = amqp } : LimitScenario.Probes.GetValueOrDefault(bug ?? "");
+var queueProbe = amqp is not null ? new() { Injected = [amqp] } : LimitScenario.Probes.GetValueOrDefault(bug ?? "");
 var skipsFlush = bug == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
 var node = new BrokerNode(

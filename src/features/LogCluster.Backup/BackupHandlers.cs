@@ -10,7 +10,7 @@ namespace LogCluster.Backup;
 /// </summary>
 /// <param name="service">Returns the service, and builds it on first use.</param>
 /// <param name="usesThreadPool">Returns whether handlers run on the thread pool; false in the simulator and under a test scheduler.</param>
-public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, Func<bool> usesThreadPool)
+internal sealed class BackupHandlers(RpcTable table, Func<BackupService> service, Func<bool> usesThreadPool)
 {
     private BackupContext Node => service().Context;
 
@@ -37,7 +37,9 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.PauseSubscribers, request => Coordinators.PauseSubscribersAsync(request));
         AddStep(RpcCalls.PauseCommits, request => Coordinators.PauseCommitsAsync(request));
         AddStep(RpcCalls.ResumeCommits, request =>
-            Task.FromResult(new ResumeCommitsResponse { WasPaused = Node.Transactions.Commits.Resume(request.LeaseId) })
+            Task.FromResult(
+                new ResumeCommitsResponse { WasPaused = Node.Services.Transactions.Coordinator.Commits.Resume(request.LeaseId) }
+            )
         );
         AddStep(RpcCalls.CaptureStateOffsets, request => Marks.CaptureStateOffsetsAsync(request));
         AddStep(RpcCalls.CaptureEndOffsets, request => Marks.CaptureEndOffsetsAsync(request));
@@ -94,9 +96,9 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
             await Node.WaitForImageAsync(context.MetadataOffset);
             return await handle();
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
-            return new Fault(e is InvalidDataException ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError, e.Message.TrimEnd('.'));
+            return new Fault(e.IsPermanent() ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError, e.Message.TrimEnd('.'));
         }
     }
 }

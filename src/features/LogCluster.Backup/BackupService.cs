@@ -4,8 +4,6 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Node.Authorization;
-using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;
 
 namespace LogCluster.Backup;
@@ -13,23 +11,21 @@ namespace LogCluster.Backup;
 /// <summary>
 /// Runs backups and restores on one broker, and serves operator requests while it is the backup coordinator. Thread-safe.
 /// </summary>
-public sealed class BackupService
+internal sealed class BackupService
 {
     private const int KeyLengthMin = 16;
-    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+    private const int WatchIntervalMs = 1_000;
 
     private readonly BackupContext _node;
-    private readonly Authorizer _authorizer;
     private readonly BackupCoordinator _backups;
     private readonly RestoreCoordinator _restores;
     private readonly BackupStatus _status;
 
     /// <summary>Creates the service without starting its loops.</summary>
-    /// <param name="openRouter">Opens connections to the other brokers. The caller closes them.</param>
-    public BackupService(BackupContext node, Authorizer authorizer, RpcTable handlers, Func<LeaderRouter> openRouter)
+    public BackupService(BackupContext node)
     {
-        (_node, _authorizer) = (node, authorizer);
-        var steps = new StepSender(node, handlers, openRouter);
+        _node = node;
+        var steps = new StepSender(node, purpose: "backup");
         _restores = new(node, steps);
         _backups = new(node, steps, () => Restore is { IsRunning: true } report && report.BackupId == node.BackupId ? report.TimeMs : null);
         _status = new(node, _backups);
@@ -83,7 +79,7 @@ public sealed class BackupService
     internal BackupResponse BackUpNow(BackUpNowRequest request, RpcContext context)
     {
         if (_node.Address.Length == 0)
-            throw new InvalidDataException("the backup is off; enable it with logctl backup start");
+            throw new PermanentFailureException("the backup is off; enable it with logctl backup start");
         _backups.Request(request.Topics);
         return Describe(context);
     }
@@ -91,7 +87,7 @@ public sealed class BackupService
     internal async Task<BackupResponse> ListRestorePointsAsync(ListRestorePointsRequest request, RpcContext context)
     {
         if (_node.Address.Length == 0)
-            throw new InvalidDataException("the backup is off; specify the repository: logctl backup list ADDRESS");
+            throw new PermanentFailureException("the backup is off; specify the repository: logctl backup list ADDRESS");
         var points = await PointHistory.ListAsync(_node.Repositories.At(_node.Address), request.BackupId);
         return new() { Points = points, Status = Describe(context).Status };
     }
@@ -125,7 +121,7 @@ public sealed class BackupService
     }
 
     private void Audit(RpcContext context, string change) =>
-        _authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, change);
+        _node.Services.Authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, change);
 
     /// <summary>
     /// Enables or reconfigures the backup. It probes the repository first, so a wrong address cannot replace a working one.
@@ -134,13 +130,13 @@ public sealed class BackupService
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
         if (address.Length == 0)
-            throw new InvalidDataException("the backup requires an address: s3://BUCKET/PREFIX, or a directory");
+            throw new PermanentFailureException("the backup requires an address: s3://BUCKET/PREFIX, or a directory");
         if (request.Key.Length is > 0 and < KeyLengthMin)
-            throw new InvalidDataException($"the key requires at least {KeyLengthMin} characters");
+            throw new PermanentFailureException($"the key requires at least {KeyLengthMin} characters");
         _node.RequireLevel();
         // The level stays raised when a broker returns to Kafka.
         if (_node.Image.FindKafkaBroker() is { } obstacle)
-            throw new InvalidDataException(obstacle);
+            throw new PermanentFailureException(obstacle);
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
         try
         {
@@ -161,7 +157,7 @@ public sealed class BackupService
         }
         catch (IOException e)
         {
-            throw new InvalidDataException($"on broker {_node.Self}, {e.Message}", e);
+            throw new PermanentFailureException($"on broker {_node.Self}, {e.Message}", e);
         }
 
         (string Key, string? Value)[] settings =
@@ -178,7 +174,7 @@ public sealed class BackupService
             .Concat(patterns.Where(setting => setting.Value is not null));
         if (request.Address.Length > 0 && _node.Config.BackupInitialized is { Length: > 0 })
             await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.InitializedKey, ""));
-        _status.SinceMs = _node.Time.MonotonicMs();
+        _status.SinceMs = _node.MonotonicMs;
         await _node.ConfigureAsync([ConfigResource.AllBrokers], given.Select(setting => (BackupKeys.Prefix + setting.Key, setting.Value)));
         return repository;
     }
@@ -188,12 +184,11 @@ public sealed class BackupService
     {
         var marks = new LogMarks(_node);
         var (seen, wasFull) = (Inputs(), false);
-        while (true)
+        while (await _node.PauseAsync(WatchIntervalMs))
         {
-            await Task.Delay(WatchInterval, _node.Time, _node.Stopping);
             if (Inputs() is var inputs && inputs != seen)
             {
-                (seen, _status.SinceMs) = (inputs, _node.Time.MonotonicMs());
+                (seen, _status.SinceMs) = (inputs, _node.MonotonicMs);
                 _backups.Wake();
             }
 

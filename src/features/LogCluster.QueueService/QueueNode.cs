@@ -8,6 +8,7 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Links;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Rpc;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Protocol.Rpc;
@@ -38,6 +39,7 @@ public sealed class QueueNode
     private const int DrainMsMax = 3_000;
 
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
+    private static readonly RetryPolicy DrainPolls = RetryPolicy.Every(10);
 
     private readonly AmqpContext _node;
     private readonly NodeLinks _links;
@@ -63,7 +65,7 @@ public sealed class QueueNode
         var protocol = new LinkProtocol(RpcCalls.SendLinkFrame, new QueueLinkCodec(node.Budgets.Bodies), CallTimeout)
         {
             OnBreak = OnBreak,
-            OnKafkaPeer = peer => node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer),
+            OnKafkaPeer = peer => node.LogOf(LogArea.Groups).LogAmqpPeerRunsKafka(peer),
             Handled = node.Metrics?.InternalRequests,
         };
         _links = new(protocol, node, router);
@@ -92,8 +94,8 @@ public sealed class QueueNode
         _transactions = new(topology, _links, node);
         _transactions.RegisterHandlers();
         _cleaner = new(topology, node);
-        node.Transactions.Queues.Register(_transactions);
-        node.Authorizer.QueueStorage.Register(new QueueStorageGuard(_frontend));
+        node.Services.Transactions.Coordinator.Queues.Register(_transactions);
+        node.Services.Authorizer.QueueStorage.Register(new QueueStorageGuard(_frontend));
     }
 
     internal AmqpContext Context => _node;
@@ -129,7 +131,7 @@ public sealed class QueueNode
         _acls = image.Acls;
         if (image.Standby.Role != StandbyRole.None && _frontend.Connections.All is [_, ..] connections && image.HasForeignQueues())
             connections.ForEach(open => open.PostClose(ClientLogin.NotPrimary()));
-        if (!_node.IsLive(_node.Self))
+        if (!_node.Cluster.IsLive(_node.Self))
         {
             _frontend.Topology.OnFenced();
             _frontend.Connections.All.ForEach(open => open.PostFenced());
@@ -177,8 +179,7 @@ public sealed class QueueNode
     {
         _isDraining = true;
         _frontend.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node is stopping")));
-        for (var endMs = _node.MonotonicMs + DrainMsMax; _frontend.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
-            await _node.PauseAsync(10);
+        await _node.PollAsync(DrainPolls, _node.MonotonicMs + DrainMsMax, () => _frontend.Connections.All.Count == 0);
         await _leaders.DrainAsync();
     }
 
@@ -189,12 +190,12 @@ public sealed class QueueNode
         return _frontend.Remover.FlushTemporaryAsync();
     }
 
+    /// <summary>Stops the queue leaders, the links and the topology leader, after the module has stopped.</summary>
     public Task StopAsync()
     {
-        _node.IsStopped = true;
+        Invariant.Check(_node.IsStopped);
         _leaders.All.ForEach(leader => leader.Stop());
         _links.Stop();
-        _cleaner.Stop();
         return _topologyLeader.StopAsync();
     }
 

@@ -76,7 +76,7 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
                 : new(ResponseCode.NoPermission, "Authentication failed: each request requires the signature of a valid access key.");
         await RespondAsync(command, Reject(command, rejection));
         // Closing a socket with unread requests resets it, which can discard the response.
-        await node.DelayAsync(LingerMs);
+        await node.PauseAsync(LingerMs);
         throw new IOException(rejection.Message);
     }
 

@@ -1,5 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.Node.Runtime;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Handlers;
@@ -16,12 +17,14 @@ internal sealed class RocketMqNode : ISessionProtocol
     /// <summary>Exceeds the interval at which clients refresh their routes.</summary>
     private const int DrainMsMax = 35_000;
 
+    private static readonly RetryPolicy DrainPolls = RetryPolicy.Every(250);
+
     private readonly RequestTable _handlers = new();
     private readonly ClientTable _clients;
     private readonly TopicDirectory _topics;
     private readonly TopicProvisioner _provisioner;
     private readonly QueueReader _reader;
-    private readonly CoordinatorCalls _coordinator;
+    private readonly GroupCommands _coordinator;
     private readonly LocalGroups _groups;
 
     public RocketMqNode(RocketMqContext node)
@@ -66,9 +69,7 @@ internal sealed class RocketMqNode : ISessionProtocol
     public async Task DrainAsync()
     {
         Routes.Leave();
-        var deadlineMs = Node.MonotonicMs + DrainMsMax;
-        while (Node.MonotonicMs < deadlineMs && !Node.IsStopped && HasClientThatCanMove())
-            await Node.DelayAsync(250);
+        await Node.PollAsync(DrainPolls, Node.MonotonicMs + DrainMsMax, () => !HasClientThatCanMove());
         await _groups.All.Select(group => group.DemandReportAsync()).InOrderAsync();
     }
 

@@ -39,9 +39,9 @@ public sealed partial class RegistryService
     private const int LoggedBytesMax = 1_000;
 
     /// <summary>The request timeout: longer than a failover, and shorter than client timeouts.</summary>
-    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(500);
+    private const int TimeoutMs = 15_000;
+
+    private static readonly RetryPolicy RequestRetries = new(FirstPauseMs: 20, DoubledPauseMsMax: 500);
 
     private static readonly RegistryReply Unconfirmed = RegistryReply.Failure(
         RegistryError.TimedOut,
@@ -65,15 +65,14 @@ public sealed partial class RegistryService
 
     private long _nextRetirementMs = long.MinValue;
 
-    /// <summary>Creates the schema registry of a broker.</summary>
-    /// <param name="meter">Null if metrics are disabled.</param>
-    public RegistryService(RegistryContext node, Meter? meter)
+    internal RegistryService(RegistryContext node)
     {
+        var meter = node.Host.Node.Meter;
         _node = node;
         _lanes = [.. Enumerable.Range(0, (int)Math.Clamp(node.Memory.LimitBytes / LaneBytes, 1, LanesMax)).Select(_ => new AsyncLock())];
         _cache = new(node);
         _writer = new(node, _cache);
-        _parsed = new(node.Memory, node.Runtime.Time);
+        _parsed = new(node.Memory, node.Time);
         _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Schema registry requests, by HTTP status.");
         _calls?.Add(0, LabelOf(200));
         meter?.CreateObservableGauge(
@@ -94,7 +93,13 @@ public sealed partial class RegistryService
     }
 
     public ISchemaCheck CheckFor(string topic, SchemaDemand demand, Caller? producer) =>
-        new SchemaCheck(topic, demand, producer is null ? null : new(_node.Authorizer, producer, AuditName), _cache.UseRecent(), _parsed);
+        new SchemaCheck(
+            topic,
+            demand,
+            producer is null ? null : new(_node.Services.Authorizer, producer, AuditName),
+            _cache.UseRecent(),
+            _parsed
+        );
 
     /// <summary>Loads all schemas registered before this call. Returns false if the topic is currently unreadable.</summary>
     public async Task<bool> TryRefreshAsync() => await ReadNewestAsync() is not null;
@@ -123,13 +128,12 @@ public sealed partial class RegistryService
     private async Task<RegistryReply> ServeWithRetriesAsync(Caller caller, RegistryCall call)
     {
         await PayAsync(caller, call.Body.Length);
-        var (startedAt, reply) = (_node.Runtime.Time.GetTimestamp(), default(RegistryReply?));
-        await _node.Calls.RetryAsync(FirstPause, PauseMax, async () =>
+        RegistryReply? reply = null;
+        await _node.RetryAsync(RequestRetries, _node.MonotonicMs + TimeoutMs, async () =>
         {
             reply = await TryServeAsync(caller, call) ?? reply;
             // A second attempt to delete "latest" could delete another version.
-            return (reply is { } result && (!IsUnconfirmed(result) || call.Method == "DELETE"))
-                || _node.Runtime.Time.GetElapsedTime(startedAt) > DefaultTimeout;
+            return reply is { } result && (!IsUnconfirmed(result) || call.Method == "DELETE");
         });
         reply ??= RegistryReply.Failure(
             RegistryError.StoreFailed,
@@ -145,7 +149,7 @@ public sealed partial class RegistryService
         )
         {
             var (name, response) = (Excerpt.Of(subject), Encoding.UTF8.GetString(body.Span[..Math.Min(body.Length, LoggedBytesMax)]));
-            LogSchemaRejected(_node.Runtime.Logging.Of(LogArea.Node), name, caller.Principal, response);
+            LogSchemaRejected(_node.LogOf(LogArea.Node), name, caller.Principal, response);
         }
 
         return reply.Value;
@@ -179,11 +183,11 @@ public sealed partial class RegistryService
     /// <summary>Charges the request body to the produce quota. Throttling ends before a client would time out and retry.</summary>
     private ValueTask PayAsync(Caller caller, int bodyBytes)
     {
-        var startedAt = _node.Runtime.Time.GetTimestamp();
+        var deadlineMs = _node.MonotonicMs + TimeoutMs;
         return bodyBytes == 0
             ? default
-            : _node.Quotas.PayAsync(new(caller, ClientId: null, AuditName), QuotaKeys.Produce, bodyBytes, () =>
-                _node.Runtime.Time.GetElapsedTime(startedAt) > DefaultTimeout
+            : _node.Services.Quotas.PayAsync(new(caller, ClientId: null, AuditName), QuotaKeys.Produce, bodyBytes, () =>
+                _node.MonotonicMs > deadlineMs
             );
     }
 
@@ -195,7 +199,7 @@ public sealed partial class RegistryService
         : await _cache.RefreshAsync();
 
     private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
-        new(call, new(_node.Authorizer, caller, AuditName), state, _parsed) { ClusterId = _node.ClusterId };
+        new(call, new(_node.Services.Authorizer, caller, AuditName), state, _parsed) { ClusterId = _node.Services.ClusterId };
 
     private async Task<RegistryReply> DecideAsync(Caller caller, CallContext context) =>
         RegistryApi.IsCheap(context)
@@ -239,7 +243,7 @@ public sealed partial class RegistryService
     /// </summary>
     private void BeginRetirement(Caller caller)
     {
-        var (monotonicMs, call) = (_node.Runtime.Time.MonotonicMs(), new RegistryCall("GET", "/"));
+        var (monotonicMs, call) = (_node.MonotonicMs, new RegistryCall("GET", "/"));
         if (monotonicMs < Volatile.Read(ref _nextRetirementMs))
             return;
         Volatile.Write(ref _nextRetirementMs, monotonicMs + RetirementIntervalMs);
@@ -280,7 +284,7 @@ public sealed partial class RegistryService
         if (!isCommitted)
             return Unconfirmed;
         if (reply.Status == 200 && context!.Records.Count > 0)
-            _node.Authorizer.Audit.Changed(caller, AuditName, context.Change);
+            _node.Services.Authorizer.Audit.Changed(caller, AuditName, context.Change);
         await _cache.RefreshAsync();
         return reply;
     }

@@ -38,7 +38,7 @@ internal sealed class StandbyCoordinator(StandbyContext node, StandbyState state
                 await RunAsync(current, source, rounds, stop);
                 failureCount = 0;
             }
-            catch (Exception e) when (BackupContext.IsExpected(e))
+            catch (Exception e) when (e.IsExpected())
             {
                 stop.ThrowIfCancellationRequested();
                 Report(e.Message);

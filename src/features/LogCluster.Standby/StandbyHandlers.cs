@@ -6,7 +6,7 @@ namespace LogCluster.Standby;
 
 /// <summary>The handlers of the internal standby calls. They run, and report failures, like the <see cref="BackupHandlers"/>.</summary>
 /// <param name="service">Returns the service, and builds it on first use.</param>
-public sealed class StandbyHandlers(NodeServices node, BackupHandlers backup, Func<StandbyService> service)
+internal sealed class StandbyHandlers(NodeServices node, BackupHandlers backup, Func<StandbyService> service)
 {
     /// <summary>Adds all handlers to the broker's table.</summary>
     public void Register()

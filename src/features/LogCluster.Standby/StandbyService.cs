@@ -1,5 +1,3 @@
-using LogCluster.Backup;
-using LogCluster.Backup.Steps;
 using LogCluster.Core.Security;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Rpc;
@@ -13,7 +11,7 @@ using LogCluster.Standby.Steps;
 namespace LogCluster.Standby;
 
 /// <summary>Runs one broker's part of a standby, and serves operators and other standbys. Thread-safe.</summary>
-public sealed class StandbyService
+internal sealed class StandbyService
 {
     private const int MetricsIntervalMs = 5_000;
 
@@ -24,13 +22,9 @@ public sealed class StandbyService
     private volatile StandbyReport? _sampled;
 
     /// <summary>Creates the service without starting its loops.</summary>
-    public StandbyService(ModuleHost host, BackupService backup)
+    public StandbyService(ModuleHost host, BackupContext backup)
     {
-        var steps = new StepSender(backup.Context, host.Services.BrokerCalls, () => host.OpenRouter("standby"))
-        {
-            RequiresCoordinator = false,
-        };
-        _node = new(backup.Context, host.Services, steps, host.Node.InjectedOr(StandbyFailpoints.None));
+        _node = new(host, backup);
         (_store, Points, Source) = (new(_node), new(_node), new(_node));
     }
 
@@ -59,7 +53,7 @@ public sealed class StandbyService
     /// <summary>Returns the status. A user without ALTER on the cluster sees only the topics that it may describe.</summary>
     internal async Task<RpcResult<StandbyReport>> DescribeAsync(RpcContext context)
     {
-        if (_node.State.IsCoordinated() && !_node.Backup.IsCoordinator)
+        if (_node.State.IsCoordinated() && !_node.IsCoordinator)
             return NotCoordinator();
         var report = await DescribeAsync();
         if (context.Access.Allows(AclOperation.Alter, Resource.Cluster))
@@ -75,8 +69,8 @@ public sealed class StandbyService
 
     internal async Task<RpcResult<StandbyReport>> ChangeAsync(StandbyRequest request, RpcContext context)
     {
-        var state = (await _node.Backup.FetchImageAsync()).Standby;
-        if (!_node.Backup.IsCoordinator)
+        var state = (await _node.FetchImageAsync()).Standby;
+        if (!_node.IsCoordinator)
             return NotCoordinator();
         var report = await new OperatorCommand(_node, state, _store, request).RunAsync();
         if (request.Execute)
@@ -88,9 +82,9 @@ public sealed class StandbyService
         return report;
     }
 
-    private Fault NotCoordinator() => new(ErrorCode.NotController, $"broker {_node.Backup.Self} is not the standby coordinator");
+    private Fault NotCoordinator() => new(ErrorCode.NotController, $"broker {_node.Self} is not the standby coordinator");
 
-    private bool Coordinates(StandbyState state) => state.IsCoordinated() && _node.Backup.IsCoordinator;
+    private bool Coordinates(StandbyState state) => state.IsCoordinated() && _node.IsCoordinator;
 
     private async Task<StandbyReport> DescribeAsync()
     {
@@ -99,11 +93,11 @@ public sealed class StandbyService
         {
             // A promotion requires a controller, and an isolated broker may have outdated metadata.
             if (report.State.Role is StandbyRole.Following or StandbyRole.Cancelling)
-                report.State = (await _node.Backup.FetchImageAsync()).Standby;
+                report.State = (await _node.FetchImageAsync()).Standby;
             if (report.State.Role is StandbyRole.Following or StandbyRole.Cancelling)
-                (report, _) = await new Readiness(_node, report.State, _store).CheckAsync(_coordinator?.Latest);
+                (report, _) = await new ReadinessCheck(_node, report.State, _store).CheckAsync(_coordinator?.Latest);
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
             report.Problems.Add($"The standby cannot be promoted now: {e.Message.TrimEnd('.')}.");
         }
@@ -125,11 +119,11 @@ public sealed class StandbyService
     /// Runs work once in each standby epoch that requires it, and cancels the work when that epoch or the requirement ends.
     /// </summary>
     private Task RunEpochsAsync(string name, Func<StandbyState, bool> applies, Func<StandbyState, CancellationToken, Task> work) =>
-        _node.Backup.Runtime.Loops.RunAsync(name, async () =>
+        _node.Runtime.Loops.RunAsync(name, async () =>
         {
-            while (!_node.Backup.Stopping.IsCancellationRequested)
+            while (!_node.IsStopped)
             {
-                await _node.Backup.Metadata.WaitUntilAsync(image => applies(image.Standby));
+                await _node.Services.Metadata.WaitUntilAsync(image => applies(image.Standby));
                 if (_node.State is var state && applies(state))
                     await RunEpochAsync(stop => work(state, stop), isOver: image => image.Standby.Epoch != state.Epoch || !applies(state));
             }
@@ -137,10 +131,10 @@ public sealed class StandbyService
 
     private async Task RunEpochAsync(Func<CancellationToken, Task> work, Func<MetadataImage, bool> isOver)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(_node.Backup.Stopping);
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(_node.Stopping);
         var running = work(end.Token);
         while (!running.IsCompleted && !isOver(_node.Image))
-            await _node.Backup.Metadata.WaitUntilAsync(isOver);
+            await _node.Services.Metadata.WaitUntilAsync(isOver);
         Cancel();
         try
         {

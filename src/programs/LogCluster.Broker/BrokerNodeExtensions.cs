@@ -4,8 +4,10 @@ using LogCluster.Broker.Modules;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Node.Settings;
+using LogCluster.QueueService;
 using LogCluster.RocketMq;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry;
 
 namespace LogCluster.Broker;
 
@@ -21,20 +23,20 @@ public static class BrokerNodeExtensions
     /// <summary>Returns the AMQP listeners and their bound addresses; empty until startup completes.</summary>
     public static IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses(this BrokerNode node) => node.AddressesOf(AmqpListener);
 
-    /// <inheritdoc cref="AmqpPart.Outage"/>
-    public static string? AmqpOutage(this BrokerNode node) => node.Part<AmqpPart>().Outage;
+    /// <inheritdoc cref="QueueNode.Outage"/>
+    public static string? AmqpOutage(this BrokerNode node) => node.Part<QueueServicePart>().Built?.Outage;
 
     /// <summary>Serves a call of RabbitMQ's management API.</summary>
     public static Task<ManagementResponse> ManageAmqpAsync(this BrokerNode node, ManagementRequest request) =>
-        node.Part<AmqpPart>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
+        node.Part<ManagementPart>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
 
     /// <inheritdoc cref="AmqpNode.ScrapeAsync"/>
     public static Task<string?> ScrapeAmqpAsync(this BrokerNode node, string path, string query) =>
-        new AmqpNode(node.Part<AmqpPart>().Require()).ScrapeAsync(path, query);
+        node.Part<ManagementPart>().ScrapeAsync(path, query);
 
-    /// <inheritdoc cref="AmqpPart.CompletePasswordAsync"/>
+    /// <inheritdoc cref="ManagementPart.CompletePasswordAsync"/>
     public static Task CompletePasswordAsync(this BrokerNode node, Caller caller, string password) =>
-        node.Part<AmqpPart>().CompletePasswordAsync(caller, password);
+        node.Part<ManagementPart>().CompletePasswordAsync(caller, password);
 
     /// <summary>Serves a call of the schema registry.</summary>
     public static Task<RegistryReply> CallRegistryAsync(this BrokerNode node, Caller caller, RegistryCall call) =>

@@ -1,4 +1,3 @@
-using LogCluster.Broker.Modules;
 using LogCluster.DeliveryEngine;
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Configs;
@@ -19,6 +18,7 @@ using LogCluster.Node.Modules;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Tiering;
 
 namespace LogCluster.Broker;
 

@@ -1,10 +1,14 @@
 using LogCluster.Amqp.Management;
+using LogCluster.Backup;
 using LogCluster.Broker.Modules;
 using LogCluster.DeliveryEngine;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
 using LogCluster.RocketMq;
+using LogCluster.SchemaRegistry;
+using LogCluster.Standby;
 using LogCluster.Storage.Objects;
+using LogCluster.Tiering;
 
 namespace LogCluster.Broker;
 

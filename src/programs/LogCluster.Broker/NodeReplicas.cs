@@ -57,7 +57,7 @@ internal sealed partial class NodeReplicas : IDisposable
         };
         Environment = new(self, config, Live, runtime, Partitions, Replication, metrics?.Meter, rules)
         {
-            Injected = probe.ForModules,
+            Injected = probe.Injected,
             CoordinatorLog = probe.CoordinatorLog,
         };
         Groups = Parts.Add(new NodeGroups(Environment, probe, metrics));

@@ -5,6 +5,7 @@ using LogCluster.Broker.Tests.Lifecycle;
 using LogCluster.Broker.Tests.Producing;
 using LogCluster.Broker.Tests.Replication;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.KafkaApi.Gateway;
 using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using Xunit.Sdk;
@@ -67,7 +68,7 @@ public sealed class InjectedNodeBugTests
     [Fact]
     public void A_partial_listing_is_caught() =>
         AssertFails<XunitException>(
-            probe => probe with { Gateway = new() { RejectsPartialListings = false } },
+            probe => probe with { Injected = [new GatewayFailpoints { RejectsPartialListings = false }, .. probe.Injected] },
             new GatewayFaultTests().Listings_fail_while_a_coordinator_partition_is_offline
         );
 

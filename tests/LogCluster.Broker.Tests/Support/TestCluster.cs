@@ -143,10 +143,7 @@ internal sealed class TestCluster : IDisposable
                 new NodeProbe
                 {
                     Replication = Replication,
-                    Gateway = Gateway,
-                    Backup = Backup,
-                    Standby = Standby,
-                    Amqp = Amqp,
+                    Injected = [Gateway, Backup, Standby, Amqp],
                     Transactions = settings => settings with { FirstEpoch = FirstProducerEpoch },
                     Published = image =>
                     {

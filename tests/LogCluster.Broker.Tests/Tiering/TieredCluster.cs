@@ -1,5 +1,4 @@
 using System.Text;
-using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -8,6 +7,7 @@ using LogCluster.Records;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Storage;
+using LogCluster.Tiering;
 using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Tiering;

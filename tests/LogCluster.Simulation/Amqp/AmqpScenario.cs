@@ -48,7 +48,7 @@ public static class AmqpScenario
         {
             null => new(),
             LeaseBug => new() { Replication = context => context with { Rules = new RenewsOnArrival() } },
-            _ => new() { Amqp = Failpoints[bug] },
+            _ => new() { Injected = [Failpoints[bug]] },
         };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>

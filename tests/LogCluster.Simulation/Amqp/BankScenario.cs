@@ -35,7 +35,13 @@ public static class BankScenario
 
         // In the unflushed seeds, only the queues' own flush policy protects against power failures.
         var weather = seed % 2 == 0 ? AmqpWeather.Unflushed : AmqpWeather.Rough;
-        var workload = AmqpApplication.CreateCluster(world, new() { Amqp = failpoints }, weather, trims: seed % 3 == 0, clocksJump: false);
+        var workload = AmqpApplication.CreateCluster(
+            world,
+            new() { Injected = [failpoints] },
+            weather,
+            trims: seed % 3 == 0,
+            clocksJump: false
+        );
         application = new(workload, ledger, weather);
         var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, application));
         var committedCount = ledger.Transfers.Count(transfer => transfer.IsCommitted == true);

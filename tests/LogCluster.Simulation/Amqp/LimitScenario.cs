@@ -1,6 +1,7 @@
 using System.Text.RegularExpressions;
 using LogCluster.AmqpComparison.Wire;
 using LogCluster.Broker.Parts;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -24,17 +25,17 @@ public static class LimitScenario
     internal static Dictionary<string, NodeProbe> Probes { get; } =
         new(StringComparer.Ordinal)
         {
-            ["expires-early"] = new() { Queues = new ExpiresEarly() },
-            ["ignores-the-ttl-of-a-message"] = new() { Queues = new IgnoresOwnTtl() },
-            ["allows-one-return-less"] = new() { Queues = new OneAttemptLess() },
-            ["drops-one-message-more"] = new() { Queues = new DropsOneMore() },
-            ["admits-a-batch-beyond-the-limit"] = new() { Amqp = new() { CountsBatchAgainstLength = false } },
-            ["ignores-priorities"] = new() { Queues = new IgnoresPriorities() },
-            ["ends-a-delay-early"] = new() { Amqp = new() { WaitsForDueTime = false } },
-            ["redelivers-without-the-flag"] = new() { Queues = new FlagsNothingInherited() },
-            ["delivers-beyond-the-stored-mark"] = new() { Queues = new IgnoresMarks() },
-            ["loses-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLetters = false } },
-            ["doubles-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLettersIdempotently = false } },
+            ["expires-early"] = new() { Injected = [new ExpiresEarly()] },
+            ["ignores-the-ttl-of-a-message"] = new() { Injected = [new IgnoresOwnTtl()] },
+            ["allows-one-return-less"] = new() { Injected = [new OneAttemptLess()] },
+            ["drops-one-message-more"] = new() { Injected = [new DropsOneMore()] },
+            ["admits-a-batch-beyond-the-limit"] = new() { Injected = [new AmqpFailpoints { CountsBatchAgainstLength = false }] },
+            ["ignores-priorities"] = new() { Injected = [new IgnoresPriorities()] },
+            ["ends-a-delay-early"] = new() { Injected = [new AmqpFailpoints { WaitsForDueTime = false }] },
+            ["redelivers-without-the-flag"] = new() { Injected = [new FlagsNothingInherited()] },
+            ["delivers-beyond-the-stored-mark"] = new() { Injected = [new IgnoresMarks()] },
+            ["loses-dead-letters-at-a-fail-over"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLetters = false }] },
+            ["doubles-dead-letters-at-a-fail-over"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLettersIdempotently = false }] },
         };
 
     /// <param name="bug">A name from <see cref="Bugs"/>; null injects no bug.</param>

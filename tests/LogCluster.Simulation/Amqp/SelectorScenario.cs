@@ -33,7 +33,7 @@ public static class SelectorScenario
         var weather = seed % 5 == 0 ? AmqpWeather.Calm : AmqpWeather.Rough;
         var selected = new AmqpLedger(world, "selected") { Weather = weather };
         var grouped = new AmqpLedger(world, "grouped") { Weather = weather, IsOrdered = true };
-        var probe = new NodeProbe { Amqp = bug is null ? AmqpFailpoints.None : Failpoints[bug] };
+        var probe = new NodeProbe { Injected = [bug is null ? AmqpFailpoints.None : Failpoints[bug]] };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims: seed % 3 == 0, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, selected, grouped, priorityMax: seed % 4 == 0 ? 0 : 9))

@@ -64,7 +64,7 @@ public static class BackupScenario
     {
         return MessageScenario.Create(
             world,
-            new() { Backup = failpoints },
+            new() { Injected = [failpoints] },
             topics: [],
             excluded: [ClusterFault.ClockJump],
             ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),

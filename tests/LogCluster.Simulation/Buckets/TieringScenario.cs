@@ -83,7 +83,7 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterBug OfRules(TieringRules rules) => new() { Probe = _ => new NodeProbe { Tiering = rules } };
+    private static ClusterBug OfRules(TieringRules rules) => new() { Probe = _ => new NodeProbe { Injected = [rules] } };
 
     private sealed class CountsUnfinishedCopies : TieringRules
     {

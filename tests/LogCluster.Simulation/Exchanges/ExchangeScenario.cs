@@ -28,7 +28,7 @@ public static class ExchangeScenario
         var ledger = new ExchangeLedger(world, skewMs: world.Random.Next(3) == 0 ? 1_500 : 0);
         var workload = MessageScenario.Create(
             world,
-            new() { Exchanges = InjectedExchangeBugs.Find(bug) },
+            new() { Injected = [InjectedExchangeBugs.Find(bug)] },
             ["plain", "compacted", "dead", "checks", "source", "copies"],
             excluded: [ClusterFault.ClockJump],
             ("log.retention.check.interval.ms", "1000"),

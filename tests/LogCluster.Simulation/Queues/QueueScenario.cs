@@ -32,7 +32,7 @@ public static class QueueScenario
         };
         var workload = MessageScenario.Create(
             world,
-            new() { Queues = InjectedQueueBugs.Find(bug) },
+            new() { Injected = [InjectedQueueBugs.Find(bug)] },
             [Topic, DeadLetters],
             // A broker cannot tell a worker that the network cuts off from one that fails.
             excluded: ledger.HasFlawlessWorkers ? [ClusterFault.BadNetwork, ClusterFault.BrokenConnections] : [],

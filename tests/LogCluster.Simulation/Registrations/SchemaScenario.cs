@@ -32,7 +32,7 @@ public static class SchemaScenario
         var (world, ledger) = (new SimulatedWorld(seed) { KeepTrace = keepTrace }, new Ledger());
         var workload = MessageScenario.Create(
             world,
-            new() { Registry = bug is null ? RegistryFailpoints.None : Injected[bug] },
+            new() { Injected = [bug is null ? RegistryFailpoints.None : Injected[bug]] },
             ["plain"],
             excluded: [],
             (RegistryCall.ListenerKey, ":8081"),

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.Groups;
+using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Groups;
@@ -17,8 +18,8 @@ public static class RocketMqScenario
         ["locks-end-with-the-coordinator"] = GroupBug.OfRules(new ForgetsLocks()).Probe,
         ["delayed-unlock-applies"] = GroupBug.OfRules(new UnlocksInAnyOrder()).Probe,
         ["commit-overwrites-a-reset"] = GroupBug.OfRules(new OverwritesResets()).Probe,
-        ["half-messages-share-an-id"] = new() { RocketMq = new() { IssuesUniqueTokens = false } },
-        ["check-back-is-not-repeated"] = new() { RocketMq = new() { RepeatsCheckBacks = false } },
+        ["half-messages-share-an-id"] = new() { Injected = [new RocketMqFailpoints { IssuesUniqueTokens = false }] },
+        ["check-back-is-not-repeated"] = new() { Injected = [new RocketMqFailpoints { RepeatsCheckBacks = false }] },
     };
 
     public static IReadOnlyList<string> Bugs { get; } = [.. Probes.Keys];

@@ -1,3 +1,4 @@
+using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Parts;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Backups;
@@ -23,18 +24,14 @@ public sealed class StandbyScenario
 
     private static readonly SortedDictionary<string, NodeProbe> All = new(StringComparer.Ordinal)
     {
-        ["reads-log-ends-before-offsets"] = new()
-        {
-            Standby = Sound,
-            Backup = new() { ReadsProgressFirst = false },
-        },
-        ["does-not-check-divergence"] = new() { Standby = Sound with { ChecksDivergence = false } },
-        ["does-not-raise-leader-epochs"] = new() { Standby = Sound with { EpochJump = 0 } },
-        ["raises-leader-epochs-by-a-recovery-leap"] = new() { Standby = Sound with { EpochJump = Core.LeaderEpoch.RecoveryLeap } },
-        ["does-not-skip-producer-ids"] = new() { Standby = Sound with { SkipsProducerIds = false } },
-        ["keeps-commits-after-the-sync-point"] = new() { Standby = Sound with { TruncatesLaterCommits = false } },
-        ["takes-the-final-point-before-the-fence"] = new() { Standby = Sound with { FencesFirst = false } },
-        ["keeps-stale-offsets"] = new() { Standby = Sound with { RemovesStaleState = false } },
+        ["reads-log-ends-before-offsets"] = new() { Injected = [Sound, new BackupFailpoints { ReadsProgressFirst = false }] },
+        ["does-not-check-divergence"] = new() { Injected = [Sound with { ChecksDivergence = false }] },
+        ["does-not-raise-leader-epochs"] = new() { Injected = [Sound with { EpochJump = 0 }] },
+        ["raises-leader-epochs-by-a-recovery-leap"] = new() { Injected = [Sound with { EpochJump = Core.LeaderEpoch.RecoveryLeap }] },
+        ["does-not-skip-producer-ids"] = new() { Injected = [Sound with { SkipsProducerIds = false }] },
+        ["keeps-commits-after-the-sync-point"] = new() { Injected = [Sound with { TruncatesLaterCommits = false }] },
+        ["takes-the-final-point-before-the-fence"] = new() { Injected = [Sound with { FencesFirst = false }] },
+        ["keeps-stale-offsets"] = new() { Injected = [Sound with { RemovesStaleState = false }] },
     };
 
     private readonly SimulatedWorld _world;
@@ -58,7 +55,7 @@ public sealed class StandbyScenario
     public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
         var (world, ledger) = (new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null }, new BackupLedger());
-        var probe = bug is null ? new() { Standby = Sound } : All[bug];
+        var probe = bug is null ? new() { Injected = [Sound] } : All[bug];
         var violation = SimulationResult.ViolationOf(seed, () => new StandbyScenario(world, ledger, probe).Run());
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.Count, ledger.CheckedCount, world.TraceLines);
     }

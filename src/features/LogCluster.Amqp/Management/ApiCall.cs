@@ -1,6 +1,7 @@
 using System.Collections.Specialized;
 using System.Web;
 using LogCluster.Core.Security;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
@@ -17,7 +18,8 @@ namespace LogCluster.Amqp.Management;
 internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 {
     private const int TimeoutMs = 30_000;
-    private const int RetryPauseMs = 20;
+
+    private static readonly RetryPolicy ClusterPolls = RetryPolicy.Every(20);
 
     private readonly NameValueCollection _query = HttpUtility.ParseQueryString(request.Target.Split('?', 2) is [_, var query] ? query : "");
 
@@ -154,11 +156,8 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public async Task UntilAsync(Func<Task<bool>> attempt)
     {
-        for (var endMs = Node.MonotonicMs + TimeoutMs; !await attempt(); await Node.PauseAsync(RetryPauseMs))
-        {
-            if (Node.IsStopped || Node.MonotonicMs >= endMs)
-                throw new IOException("The node timed out waiting for other nodes.");
-        }
+        if (!await Node.RetryAsync(ClusterPolls, Node.MonotonicMs + TimeoutMs, attempt))
+            throw new IOException("The node timed out waiting for other nodes.");
     }
 
     private List<T> Sorted<T>(HashSet<string> hosts, Func<T, bool> isWanted)

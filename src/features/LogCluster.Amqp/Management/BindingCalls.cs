@@ -68,7 +68,7 @@ internal sealed class BindingCalls(ApiCall call)
                 Source = source.Name,
                 Key = record.Key,
                 Arguments = new(record.Arguments),
-                IsDead = !RouteOwner.Of(record).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target),
+                IsDead = !RouteOwner.Of(record).MayRoute(call.Node.Services.Authorizer, (AmqpExchange)source, target),
             };
     }
 }

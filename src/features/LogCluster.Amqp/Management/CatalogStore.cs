@@ -66,7 +66,7 @@ internal sealed class CatalogStore(ApiCall call)
             {
                 Records = [.. some.Select(change => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(change.ToRecord()))],
             };
-            if (await call.Node.Controller.AlterAmqpCatalogAsync(request, Image) is (_, { } error))
+            if (await call.Node.Services.Controller.AlterAmqpCatalogAsync(request, Image) is (_, { } error))
                 ThrowIfRejected(error.Code, error.Message);
         }
         // Another call may change the same key at the same time, so any new entry ends the wait.

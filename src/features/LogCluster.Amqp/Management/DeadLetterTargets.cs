@@ -23,7 +23,7 @@ internal static class DeadLetterTargets
         {
             foreach (var (source, binding) in call.Topology.BindingsTo(target))
             {
-                if (RouteOwner.Of(binding).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target) && entries.Add(source))
+                if (RouteOwner.Of(binding).MayRoute(call.Node.Services.Authorizer, (AmqpExchange)source, target) && entries.Add(source))
                     open.Push(source);
             }
         }

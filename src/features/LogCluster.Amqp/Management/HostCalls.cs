@@ -2,7 +2,9 @@ using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
@@ -22,9 +24,6 @@ internal sealed class HostCalls(ApiCall call)
     private const string NotesKey = "amqp.virtual.host.notes";
     private const string TypeField = "default_queue_type";
     private const string ProtectionField = "protected_from_deletion";
-    private const sbyte Set = 0;
-    private const sbyte Append = 2;
-    private const sbyte Subtract = 3;
 
     /// <summary>
     /// Validates a virtual host. Throws <see cref="AmqpException"/> for an unsupported name or setting, or a missing permission.
@@ -219,26 +218,11 @@ internal sealed class HostCalls(ApiCall call)
         // The controller changes a list in one step, but knows nothing of a list in the files of the nodes.
         var hosts = call.Node.Config.List(key);
         var isFromFile = call.Node.Config.Effective(key).Source == ConfigSource.StaticBroker;
-        var cluster = new IncrementalAlterConfigsRequest.AlterConfigsResource
-        {
-            ResourceType = ConfigResource.BrokerType,
-            ResourceName = "",
-            Configs =
-            [
-                new()
-                {
-                    Name = key,
-                    ConfigOperation =
-                        isFromFile ? Set
-                        : adds ? Append
-                        : Subtract,
-                    Value = isFromFile ? string.Join(',', adds ? hosts.Append(host) : hosts.Where(other => other != host)) : host,
-                },
-            ],
-        };
-        var result = (await call.Node.Controller.AlterConfigsAsync(new() { Resources = [cluster] })).Responses[0];
-        if (result.ErrorCode != ErrorCode.None)
-            throw AmqpException.Precondition($"{key} cannot be changed: {result.ErrorMessage}");
+        SettingChange change = isFromFile
+            ? new(key, string.Join(',', adds ? hosts.Append(host) : hosts.Where(other => other != host)))
+            : new(key, host, adds ? ConfigOperation.Append : ConfigOperation.Subtract);
+        if (await call.Node.Cluster.ConfigureAsync(ConfigResource.AllBrokers, change) is { } rejection)
+            throw AmqpException.Precondition($"{key} cannot be changed: {rejection.Message}");
         await call.UntilAsync(() => Task.FromResult(IsDone()));
         await call.SpreadMetadataAsync();
 

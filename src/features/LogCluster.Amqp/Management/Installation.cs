@@ -71,8 +71,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         }
     }
 
-    private static void Warn(ApiCall call, string reason) =>
-        call.Node.Runtime.Logging.Of(LogArea.Node).LogRabbitInstallationIncomplete(reason);
+    private static void Warn(ApiCall call, string reason) => call.Node.LogOf(LogArea.Node).LogRabbitInstallationIncomplete(reason);
 
     private static bool HasUsers(ApiCall call) =>
         call.Users.Names.Any(user => call.Users.IsRabbitUser(user) && call.Users.HasPassword(user));

@@ -43,13 +43,13 @@ internal sealed class OwnedRoutes(ApiCall call)
         && (
             RouteOwner.IsVirtualHost(route.Owner)
             || AmqpAccess
-                .OfOwner(call.Node.Authorizer, route.Owner, "AMQP")
+                .OfOwner(call.Node.Services.Authorizer, route.Owner, "AMQP")
                 .HadPermissionAtUpgrade(route.Source.Permission, route.Target.Permission)
         );
 
     private IEnumerable<Route> All()
     {
-        var authorizer = call.Node.Authorizer;
+        var authorizer = call.Node.Services.Authorizer;
         foreach (var entry in authorizer.Policy is null ? [] : call.Visible<Destination>(host: null))
         {
             foreach (var (source, binding) in call.Topology.BindingsTo(entry).Where(binding => call.Sees(binding.Source)))

@@ -19,7 +19,7 @@ internal sealed class UserCalls(ApiCall call)
     /// <summary>Throws if a RabbitMQ user lacks a tag for the management API, as RabbitMQ does. Kafka users need no tag.</summary>
     public void RequireTag()
     {
-        var access = new Access(call.Node.Authorizer, call.Request.Caller, "AMQP");
+        var access = new Access(call.Node.Services.Authorizer, call.Request.Caller, "AMQP");
         if (!call.Request.IsFromTool && access.LacksManagementTag(call.Node.Runtime.Authentication.HasPlainUser))
             throw new AmqpException(ReplyCode.AccessRefused, "Not management user");
     }

@@ -26,7 +26,7 @@ internal sealed class UserDirectory(ApiCall call)
     /// <summary>Why this cluster cannot enforce passwords and permissions, as a clause; null if it can.</summary>
     public string? Obstacle =>
         !call.Node.Runtime.Authentication.HasScram ? "no listener requires SCRAM authentication"
-        : call.Node.Authorizer.Policy is not { AllowsWithoutAcl: false }
+        : call.Node.Services.Authorizer.Policy is not { AllowsWithoutAcl: false }
             ? "enforcing permissions requires authorizer.class.name, without allow.everyone.if.no.acl.found"
         : Image.FindObstacle(ReleaseLevel.V011);
 
@@ -185,7 +185,7 @@ internal sealed class UserDirectory(ApiCall call)
         foreach (var id in TokensOf(user))
         {
             var request = new ExpireDelegationTokenRequest { Hmac = CredentialsImage.HmacOf(id, key), ExpiryTimePeriodMs = -1 };
-            var error = (await call.Node.Controller.ExpireTokenAsync(request, asOwner, mayExpireAny: false)).ErrorCode;
+            var error = (await call.Node.Services.Controller.ExpireTokenAsync(request, asOwner, mayExpireAny: false)).ErrorCode;
             if (error != ErrorCode.DelegationTokenNotFound)
                 CatalogStore.ThrowIfRejected(error, message: null);
             await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Tokens.ContainsKey(id)));
@@ -228,7 +228,7 @@ internal sealed class UserDirectory(ApiCall call)
     }
 
     private async Task AlterAsync(AlterUserScramCredentialsRequest request) =>
-        (await call.Node.Controller.AlterCredentialsAsync(request)).Results.ForEach(result =>
+        (await call.Node.Services.Controller.AlterCredentialsAsync(request)).Results.ForEach(result =>
             CatalogStore.ThrowIfRejected(result.ErrorCode, result.ErrorMessage)
         );
 
@@ -245,7 +245,7 @@ internal sealed class UserDirectory(ApiCall call)
     private List<string> TokensOf(string user) =>
         [.. Image.Credentials.Tokens.Values.Where(token => token.Owner == $"{Principal.User(user)}").Select(token => token.TokenId)];
 
-    private bool IsSuperUser(string user) => call.Node.Authorizer.Policy?.SuperUsers.Contains(Principal.User(user)) == true;
+    private bool IsSuperUser(string user) => call.Node.Services.Authorizer.Policy?.SuperUsers.Contains(Principal.User(user)) == true;
 
     private IEnumerable<Acl> AclsOf(string user)
     {

@@ -243,7 +243,9 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         }
 
         return SavedMetadata.CredentialsOf(plan.Point, plan.Key)
-            ?? throw new InvalidDataException("the key does not decrypt the user credentials; check --key-file, or add --without-users");
+            ?? throw new PermanentFailureException(
+                "the key does not decrypt the user credentials; check --key-file, or add --without-users"
+            );
     }
 
     /// <summary>Describes the saved users, ACLs and quotas in the scope that the cluster lacks.</summary>

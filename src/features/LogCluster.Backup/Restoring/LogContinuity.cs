@@ -30,7 +30,7 @@ internal sealed class LogContinuity(BackupContext node, StepSender steps, Restor
     public async Task PlanAsync()
     {
         if (plan.Request.OffsetGap is < 0 or > OffsetGaps.Default)
-            throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
+            throw new PermanentFailureException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
         if (!Topics.Any())
             return;
         var newest = await plan.Archive.ReadFirstAsync(RestorePointName.AtOrBefore(await plan.Archive.ListPointsAsync(), -1), []);

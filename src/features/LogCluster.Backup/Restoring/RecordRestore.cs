@@ -25,7 +25,7 @@ internal sealed class RecordRestore(
 
     private static int StepBytes => Knob.Of(512 << 20);
 
-    private TopicImage Target => node.Image.FindTopic(topic.Id) ?? throw new InvalidDataException("it was deleted during its restore");
+    private TopicImage Target => node.Image.FindTopic(topic.Id) ?? throw new PermanentFailureException("it was deleted during its restore");
 
     public static long RateOf(BackupContext node, RestorePlan plan) =>
         plan.Request.BytesPerSecond > 0 ? plan.Request.BytesPerSecond : node.Config.BackupMaxBytesPerSecond;
@@ -34,7 +34,7 @@ internal sealed class RecordRestore(
     {
         Invariant.Check(!topic.Id.IsZero);
         if (topic.Saved.Partitions.Exists(saved => saved.CopiedOffset < saved.EndOffset))
-            throw new InvalidDataException("its copy is incomplete in this restore point");
+            throw new PermanentFailureException("its copy is incomplete in this restore point");
         var unfinished = topic.Saved.Partitions.ToList();
         while (unfinished.Count > 0)
         {
@@ -46,7 +46,7 @@ internal sealed class RecordRestore(
                 await SendAsync([saved], []);
                 if (_reached[saved.Index] < saved.EndOffset)
                     return;
-                await steps.SendAsync(StepSender.LeaderOf(Target, saved.Index), RpcCalls.FinishLog, RequestOf(saved));
+                await steps.SendAsync(steps.LeaderOf(Target, saved.Index), RpcCalls.FinishLog, RequestOf(saved));
                 lock (unfinished)
                     unfinished.Remove(saved);
             });
@@ -67,13 +67,13 @@ internal sealed class RecordRestore(
             await foreach (var page in new ExtentIndex(plan.Archive, topic.Saved).ReadWholeAsync(OnDamage))
             {
                 var target = Target;
-                await page.GroupBy(extent => StepSender.LeaderOf(target, extent.Partition))
+                await page.GroupBy(extent => steps.LeaderOf(target, extent.Partition))
                     .ForEachAsync(int.MaxValue, led => FillAsync([.. led]));
                 if (page.Exists(IsMissing))
                     return;
             }
         }
-        catch (IOException) when (topic.Item.RestoredOffsets > before)
+        catch (Exception e) when (e.IsTransient() && topic.Item.RestoredOffsets > before)
         {
             // The next pass gets a new retry timeout.
         }
@@ -112,7 +112,7 @@ internal sealed class RecordRestore(
     private void OnDamage(Extent extent, string cause)
     {
         if (!plan.Request.SkipsDamage)
-            throw new InvalidDataException($"{cause}; to restore the other records, add --skip-damaged");
+            throw new PermanentFailureException($"{cause}; to restore the other records, add --skip-damaged");
         var fromOffset = Math.Max(extent.FromOffset, topic.Saved.Partitions[extent.Partition].StartOffset);
         plan.AddDifferences(
             Interlocked.Increment(ref _gapCount) <= ListedGapsMax
@@ -124,7 +124,7 @@ internal sealed class RecordRestore(
     /// <summary>Sends one restore request to a leader, records the new log end offsets, and returns the corrupt extents.</summary>
     private async Task<List<RestoreExtentsResponse.DamagedExtent>> SendAsync(List<SavedPartition> partitions, List<Extent> extents)
     {
-        var leader = StepSender.LeaderOf(Target, partitions[0].Index);
+        var leader = steps.LeaderOf(Target, partitions[0].Index);
         var request = new RestoreExtentsRequest
         {
             Address = plan.Address,

@@ -6,8 +6,8 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Runs one restore at a time, and keeps the report of the last. A request that cannot be served throws <see cref="InvalidDataException"/>.
-/// Thread-safe.
+/// Runs one restore at a time, and keeps the report of the last. A request that cannot be served throws
+/// <see cref="PermanentFailureException"/>. Thread-safe.
 /// </summary>
 internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
 {
@@ -31,7 +31,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
                 (running.Scope, running.Name, running.VirtualHost, running.NewName, running.AtMs)
                 != (request.Scope, request.Name, request.VirtualHost, request.NewName, request.AtMs)
             )
-                throw new InvalidDataException("another restore is running; wait for it, or cancel it with logctl restore cancel");
+                throw new PermanentFailureException("another restore is running; wait for it, or cancel it with logctl restore cancel");
             if (VersionPrefix.Encode(running).AsSpan().SequenceEqual(VersionPrefix.Encode(request)))
                 return job.Plan.Report;
         }
@@ -65,9 +65,9 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
             )
                 await node.ConfigureAsync([group], (QueueResources.IdKey, null));
             var result = (
-                await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = image.Topics[name].Id }] })
+                await node.Services.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = image.Topics[name].Id }] })
             ).Responses[0];
-            BackupContext.Check(result.ErrorCode, result.ErrorMessage);
+            Failures.Check(result.ErrorCode, result.ErrorMessage);
         }
 
         await node.FetchImageAsync();
@@ -112,7 +112,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         catch (Exception e)
         {
             report.Problem = e.Message.TrimEnd('.');
-            if (BackupContext.IsExpected(e))
+            if (e.IsExpected())
                 node.Log.LogRestoreFailed(report.Problem);
             else
                 node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "restore", e);

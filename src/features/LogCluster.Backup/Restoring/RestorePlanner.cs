@@ -13,7 +13,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>
 /// Compares a restore point with the cluster, and plans the restore of the missing resources. It does not modify the cluster. A request
-/// that cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
+/// that cannot be served throws <see cref="PermanentFailureException"/>. An instance serves one request.
 /// </summary>
 internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCache? topology, RestorePlan plan)
 {
@@ -61,7 +61,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         if ((plan.Key.Length == 0 ? "no key was given" : plan.Archive.FindSignatureFault(Selection.Stored, plan.Key)) is not { } fault)
             return;
         if (plan.Key.Length > 0 && !Request.AllowsUnauthenticated)
-            throw new InvalidDataException($"{fault}; check --key-file, or add --allow-unauthenticated if you trust the repository");
+            throw new PermanentFailureException($"{fault}; check --key-file, or add --allow-unauthenticated if you trust the repository");
         plan.Report.Notes.Add($"Warning: the restore point is unauthenticated, because {fault}.");
     }
 
@@ -77,7 +77,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         if (topics.Count == 0)
             return;
         var brokers = new List<List<long>>();
-        foreach (var broker in node.LiveBrokers)
+        foreach (var broker in node.Cluster.LiveBrokers)
             brokers.Add((await steps.SendAsync(broker, RpcCalls.DescribeDiskSpace, new())).AvailableBytes);
         var logs = topics
             .SelectMany(
@@ -95,7 +95,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             brokers.Min(directories => (double?)directories.Sum(bytes => (double)bytes)) is { } availableBytes
             && availableBytes < neededBytes
         )
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"the restore requires about {neededBytes / 1e6:F0} MB per broker, but one has only {availableBytes / 1e6:F0} MB "
                     + "available; add disk space, restore less with --except or --replicas, or use --ignore-disk-space"
             );
@@ -104,11 +104,11 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     private void PlanTopicsAndQueues()
     {
         if (Request.NewName.Length > 0 && (Selection.IsWide || Selection.Queues.Exists(queue => queue.DelayTopic.Length > 0)))
-            throw new InvalidDataException("only a single topic or queue can be restored under another name");
+            throw new PermanentFailureException("only a single topic or queue can be restored under another name");
         if (Selection is { Scope: RestoreScope.Queue, Queues.Count: > 1 })
-            throw new InvalidDataException($"several virtual hosts have a queue {Request.Name}; choose one with --vhost");
+            throw new PermanentFailureException($"several virtual hosts have a queue {Request.Name}; choose one with --vhost");
         if (Request.ReplicationFactor > image.Brokers.Count)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"replication factor {Request.ReplicationFactor} requires as many brokers, but the cluster has {image.Brokers.Count}"
             );
         foreach (var topic in plan.Contents.Topics)
@@ -118,7 +118,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 continue;
             var name = plan.Contents.NameOf(topic);
             if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
-                throw new InvalidDataException($"{Excerpt.Of(name)} is not a valid topic name");
+                throw new PermanentFailureException($"{Excerpt.Of(name)} is not a valid topic name");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             var item = plan.Items[topic.Id] = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
             // A managed exchange must not deliver to another topic of the same name.
@@ -132,7 +132,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
 
         var targets = Selection.Queues.ConvertAll(PlanQueue);
         if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken && !IsRerun(taken))
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"the {taken.Kind} {taken.Name} exists, and a restore never overwrites data; choose another name with --as"
                     + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
             );
@@ -167,7 +167,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         && (origin.BackupId, origin.TimeMs, origin.TopicId) == (plan.Archive.Id, plan.Point.TimeMs, topic.Id)
             ? (image.IsRestoring(name) ? RestoreState.Pending : RestoreState.Restored)
         : image.IsRestoring(name)
-            ? throw new InvalidDataException($"another restore of {name} is unfinished; rerun it, or cancel it with logctl restore cancel")
+            ? throw new PermanentFailureException(
+                $"another restore of {name} is unfinished; rerun it, or cancel it with logctl restore cancel"
+            )
         : RestoreState.Exists;
 
     private BackupResponse.RestoreItem AddItem(string kind, string name, RestoreState state)
@@ -206,7 +208,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         )
             plan.Report.Notes.Add($"This cluster has no tiered storage, so all of {name} must fit on its disks.");
         if (settings.Exists(one => one.Name == RocketMqTopics.ManagedKey) && image.FindObstacle(ReleaseLevel.V012) is { } obstacle)
-            throw new InvalidDataException($"the RocketMQ messages in {topic.Name} cannot be restored, because {obstacle}");
+            throw new PermanentFailureException($"the RocketMQ messages in {topic.Name} cannot be restored, because {obstacle}");
         if (dueTopic is not null)
             settings.FindAll(one => one.Name == ExchangeSettings.BindingsKey).ForEach(bindings => Rebind(bindings, dueTopic));
         else if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
@@ -344,7 +346,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     private string? FindRoutingObstacle(QueueRecord saved, QueueRecord.DelayCopy filter) =>
         filter.Exchange.Length == 0 ? null
         : image.FindObstacle(ReleaseLevel.V012) is { } obstacle
-            ? throw new InvalidDataException(
+            ? throw new PermanentFailureException(
                 $"a rollback would discard the restored messages of the delayed exchange {filter.Exchange}, because {obstacle}"
             )
         : plan.Contents.IsRenamed && !new TopologyComparison(plan, image, topology).HasRoutesTo(saved)

@@ -6,7 +6,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>
 /// Selects the backup and its newest restore point that contains all requested topics, at or before the requested time. A request that
-/// cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
+/// cannot be served throws <see cref="PermanentFailureException"/>. An instance serves one request.
 /// </summary>
 /// <param name="notes">Receives notes for the operator.</param>
 internal sealed class RestorePointSelector(BackupContext node, RestoreRequest request, List<string> notes)
@@ -33,7 +33,9 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         else
             RequireUnambiguous(selection);
         return selection.Stored.FormatFault is { } fault
-            ? throw new InvalidDataException($"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster")
+            ? throw new PermanentFailureException(
+                $"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster"
+            )
             : (archive, selection);
     }
 
@@ -58,7 +60,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         if (reused is not [.., var last])
             return;
         var times = reused.Where(item => item.Topic == last.Topic).Select(item => item.TimeMs).Distinct().TakeLast(ChoicesMax);
-        throw new InvalidDataException(
+        throw new PermanentFailureException(
             $"{last.Name} was deleted and recreated; choose the deleted one with --at {string.Join(" or --at ", times.Select(Show))}, "
                 + $"or the newest one with --at {Show(chosen.Point.TimeMs)}. While its name is in use, restore it alone with --as"
         );
@@ -68,7 +70,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     {
         _names = await archive.ListPointsAsync();
         if (_names.Count == 0)
-            throw new InvalidDataException($"{archive.Repository} has no restore point of this backup yet");
+            throw new PermanentFailureException($"{archive.Repository} has no restore point of this backup yet");
         var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs);
         var excludedCount = chosen.Point.ExcludedCount;
         while (FindEarlierTime(chosen) is { } timeMs)
@@ -80,10 +82,14 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         }
 
         if (chosen.Scope == RestoreScope.Topic && chosen.TargetOf(request.Name) is { } target)
-            throw new InvalidDataException($"{request.Name} stores the pending RocketMQ messages of {target}; restore that topic instead");
+            throw new PermanentFailureException(
+                $"{request.Name} stores the pending RocketMQ messages of {target}; restore that topic instead"
+            );
         var hints = HintsOf(chosen.Deleted.Where(item => !RestoreOrigin.IsRecovered(item, node.Image)), chosen.Losses);
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
-            throw new InvalidDataException(string.Join(". ", hints.Prepend($"restore point {Show(chosen.Point.TimeMs)} has no {Wanted}")));
+            throw new PermanentFailureException(
+                string.Join(". ", hints.Prepend($"restore point {Show(chosen.Point.TimeMs)} has no {Wanted}"))
+            );
         notes.AddRange(hints);
         if (chosen.IsWide && Math.Max(excludedCount, chosen.Point.ExcludedCount) is > 0 and var count)
             notes.Add($"The --include and --exclude patterns had omitted {Plural.Of(count, "topic")} from this backup.");
@@ -123,7 +129,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         foreach (var (archive, _) in others)
         {
             if ((await trial.TryChooseAsync(archive))?.Topics.Exists(IsOnlyInPredecessor) == true)
-                throw new InvalidDataException(
+                throw new PermanentFailureException(
                     $"several backups contain matching topics; choose one with --backup: {listed}, {own.Id} (this cluster's own)"
                 );
         }
@@ -141,7 +147,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         {
             return await ChooseAsync(archive);
         }
-        catch (InvalidDataException)
+        catch (Exception e) when (e.IsPermanent())
         {
             return null;
         }
@@ -151,12 +157,12 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     private async Task<BackupArchive> FindArchiveAsync()
     {
         if (Address.Length == 0)
-            throw new InvalidDataException("this cluster has no backup; specify a repository with --from");
+            throw new PermanentFailureException("this cluster has no backup; specify a repository with --from");
         var repository = node.Repositories.At(Address);
         if (request.BackupId.Length > 0)
             return Uuid.TryParse(request.BackupId, out _)
                 ? new(repository, request.BackupId)
-                : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not a backup id");
+                : throw new PermanentFailureException($"{Excerpt.Of(request.BackupId)} is not a backup id");
         var found = await repository.FindBackupsAsync();
         var others = found.FindAll(one => one.Archive.Id != node.BackupId);
         var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
@@ -171,7 +177,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
                 && request.Scope == RestoreScope.All
                 && (await new RestorePointSelector(node, request, []).ChooseAsync(own)).Topics is []
             )
-                throw new InvalidDataException($"this cluster's own backup has no topics; select another one with --backup: {listed}");
+                throw new PermanentFailureException($"this cluster's own backup has no topics; select another one with --backup: {listed}");
             if (others.Count > 0)
                 notes.Add($"This is the cluster's own backup. To use another one in this repository, add --backup: {listed}");
             return own;
@@ -179,7 +185,7 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
 
         return others is [var only]
             ? only.Archive
-            : throw new InvalidDataException(
+            : throw new PermanentFailureException(
                 others.Count == 0 ? $"{repository} has no backup" : $"{repository} has several backups; choose one with --backup: {listed}"
             );
     }
@@ -262,7 +268,8 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         Differences.AddRange(damage.Select(problem => $"A newer restore point is skipped: {problem}."));
         return new(
             request,
-            found ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest restore point is from {Show(_names[0].TimeMs)}"))
+            found
+                ?? throw new PermanentFailureException(damage.FirstOrDefault($"the oldest restore point is from {Show(_names[0].TimeMs)}"))
         );
     }
 }

@@ -43,7 +43,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await ForEachAsync(Topics, topic => topic.Item, CreateAsync);
         // A client has registered a schema since the plan. The next plan compares the ids.
         if (plan.Topics.Exists(topic => topic is { Name: RegistryCall.Topic, Id.IsZero: true }))
-            throw new InvalidDataException($"{RegistryCall.Topic} was not created");
+            throw new PermanentFailureException($"{RegistryCall.Topic} was not created");
         FailQueuesWithoutTopics();
         await retries.RunAsync(SuspendExpiryAsync);
         await WriteStateAsync();
@@ -97,7 +97,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         var unused = new SkipProducerIdsRequest { FirstIdMin = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
         if (plan.Archive.Id != node.BackupId)
             await retries.RunAsync(() =>
-                node.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, RpcCalls.SkipProducerIds, unused))
+                node.Cluster.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, RpcCalls.SkipProducerIds, unused))
             );
     }
 
@@ -127,15 +127,15 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
                 new() { Name = BackupKeys.OriginKey, Value = topic.Source },
             ],
         };
-        var result = (await node.Controller.CreateTopicsAsync(new() { Topics = [wanted] })).Topics[0];
+        var result = (await node.Services.Controller.CreateTopicsAsync(new() { Topics = [wanted] })).Topics[0];
         // A broker takes no replicas while it restarts.
         if (result.ErrorCode == ErrorCode.InvalidReplicationFactor)
-            throw new IOException(result.ErrorMessage?.TrimEnd('.'));
+            throw new RetryLaterException(result.ErrorMessage?.TrimEnd('.'));
         if (result.ErrorCode != ErrorCode.TopicAlreadyExists)
-            BackupContext.Check(result.ErrorCode, result.ErrorMessage);
+            Failures.Check(result.ErrorCode, result.ErrorMessage);
         var image = await node.FetchImageAsync();
         if (image.RestoreSourceOf(topic.Name) != topic.Source)
-            throw new InvalidDataException($"a client created the topic {topic.Name} during the restore");
+            throw new PermanentFailureException($"a client created the topic {topic.Name} during the restore");
         topic.Id = image.Topics[topic.Name].Id;
     }
 
@@ -183,10 +183,10 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             BrokerEpoch = node.Image.Brokers[node.Self].Epoch,
             Records = SavedMetadata.Encode(records),
         };
-        var result = await node.Controller.RestoreMetadataAsync(request, node.Image);
+        var result = await node.Services.Controller.RestoreMetadataAsync(request, node.Image);
         if (result.Code == ErrorCode.UnsupportedVersion)
-            throw new InvalidDataException("the controller runs Apache Kafka; migrate it to LogCluster");
-        BackupContext.Check(result.Code, result.Error?.Message);
+            throw new PermanentFailureException("the controller runs Apache Kafka; migrate it to LogCluster");
+        Failures.Check(result.Code, result.Error?.Message);
         await node.FetchImageAsync();
     }
 
@@ -199,7 +199,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             .GroupBy(position => position.Group, StringComparer.Ordinal);
         return retries.ForEachAsync(groups.SelectMany(group => group.Chunk(RecordsPerRequest)), async some =>
         {
-            await node.OffsetsTopic.FindOrCreateAsync();
+            await node.Services.OffsetsTopic.FindOrCreateAsync();
             await steps.SendAsync(SystemTopic.Offsets, some[0].Group, RpcCalls.RestoreGroupOffsets, new() { Positions = [.. some] });
         });
     }
@@ -233,12 +233,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 
     private async Task CreateShareGroupAsync(IGrouping<string, SavedShare> group)
     {
-        await node.OffsetsTopic.FindOrCreateAsync();
+        await node.Services.OffsetsTopic.FindOrCreateAsync();
         try
         {
             await steps.SendAsync(SystemTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
         }
-        catch (InvalidDataException e)
+        catch (Exception e) when (e.IsPermanent())
         {
             plan.AddDifferences($"The share group {group.Key} cannot resume: {e.Message.TrimEnd('.')}.");
         }
@@ -330,7 +330,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             if (item.State == RestoreState.Pending)
                 await action();
         }
-        catch (InvalidDataException e)
+        catch (Exception e) when (e.IsPermanent())
         {
             Fail(item, e.Message);
         }

@@ -1,5 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
+using LogCluster.Node.Runtime;
 
 namespace LogCluster.Backup.Restoring;
 
@@ -8,33 +9,44 @@ namespace LogCluster.Backup.Restoring;
 /// <param name="report">Receives the reason for the current retry.</param>
 internal sealed class Retries(BackupContext node, BackupResponse.RestoreReport report, CancellationToken stop)
 {
-    private static readonly TimeSpan TimeMax = TimeSpan.FromMinutes(2);
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
+    private const int TimeoutMs = 120_000;
+
+    private static readonly RetryPolicy StepRetries = new(FirstPauseMs: 20, DoubledPauseMsMax: 1_000);
+
+    /// <summary>The number of failures before the pause reaches its maximum. They are usual in an election, and are not reported.</summary>
+    private const int QuietFailures = 6;
 
     public CancellationToken Stop => stop;
 
-    /// <summary>Runs an action, retrying transient failures for two minutes. <see cref="InvalidDataException"/> is not retried.</summary>
-    public async Task RunAsync(Func<Task> action)
+    /// <summary>Runs an action, and retries it for two minutes after any expected failure that is not permanent.</summary>
+    public Task RunAsync(Func<Task> action)
     {
-        var startedAt = node.Time.GetTimestamp();
-        for (var pause = FirstPause; ; pause = new Backoff(FirstPause, PauseMax).Next(pause))
+        var deadlineMs = node.MonotonicMs + TimeoutMs;
+        var failureCount = 0;
+        return node.RetryAsync(StepRetries, RetryPolicy.NoDeadline, TryAsync, stop);
+
+        async Task<bool> TryAsync()
         {
             if (stop.IsCancellationRequested || !node.IsCoordinator)
                 throw new OperationCanceledException();
             try
             {
                 await action();
-                report.Problem = pause < PauseMax ? report.Problem : "";
-                return;
+                Report("");
+                return true;
             }
-            catch (Exception e)
-                when (e is not InvalidDataException && BackupContext.IsExpected(e) && node.Time.GetElapsedTime(startedAt) < TimeMax)
+            catch (Exception e) when (e.IsExpected() && !e.IsPermanent() && node.MonotonicMs < deadlineMs)
             {
-                report.Problem = pause < PauseMax ? report.Problem : e.Message;
+                Report(e.Message);
+                failureCount++;
+                return false;
             }
+        }
 
-            await Task.Delay(pause, node.Time, stop);
+        void Report(string problem)
+        {
+            if (failureCount >= QuietFailures)
+                report.Problem = problem;
         }
     }
 

@@ -22,7 +22,7 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
     private static readonly string Remedy = $"restore into an empty cluster, or without schemas: --except {RegistryCall.Topic}";
 
     /// <summary>
-    /// Plans the missing schemas; null if there are none. Throws <see cref="InvalidDataException"/> if schema ids conflict.
+    /// Plans the missing schemas; null if there are none. Throws <see cref="PermanentFailureException"/> if schema ids conflict.
     /// </summary>
     public static async Task<SchemaRestore?> PlanAsync(BackupContext node, RestorePlan plan)
     {
@@ -51,13 +51,13 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
             if ((await node.RequireRegistry().FindMissingAsync(schemas)).Records is [])
                 return null;
         }
-        catch (InvalidDataException e)
+        catch (Exception e) when (e.IsPermanent())
         {
-            throw new InvalidDataException($"{e.Message}; {Remedy}", e);
+            throw new PermanentFailureException($"{e.Message}; {Remedy}", e);
         }
 
         if (node.Config.SchemaRegistryListener is not { Length: > 0 })
-            throw new InvalidDataException($"schemas are missing, and {RegistryCall.ListenerKey} is not set; {Remedy}");
+            throw new PermanentFailureException($"schemas are missing, and {RegistryCall.ListenerKey} is not set; {Remedy}");
         plan.Report.Notes.Add("Missing schemas for these records are restored with their original ids.");
         return new(node, schemas);
     }
@@ -71,11 +71,12 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
         await registry.TryCreateTopicAsync();
         while (await registry.FindMissingAsync(saved) is ([_, ..] missing, var offset))
         {
-            var topic = node.Image.FindTopic(RegistryCall.Topic) ?? throw new IOException($"{RegistryCall.Topic} cannot be created");
+            var topic = node.Image.FindTopic(RegistryCall.Topic)
+                ?? throw new RetryLaterException($"{RegistryCall.Topic} cannot be created");
             var request = new RestoreSchemasRequest { Offset = offset };
             foreach (var record in FirstBatchOf(missing))
                 request.Records.Add(new() { Key = record.Key!.Value, Value = record.Value!.Value });
-            await steps.SendAsync(StepSender.LeaderOf(topic, 0), RpcCalls.RestoreSchemas, request);
+            await steps.SendAsync(steps.LeaderOf(topic, 0), RpcCalls.RestoreSchemas, request);
         }
     }
 
@@ -98,7 +99,7 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 
         void OnDamage(string cause) =>
             plan.AddDifferences(
-                plan.Request.SkipsDamage ? $"Schemas may be missing, because {cause}." : throw new InvalidDataException(cause)
+                plan.Request.SkipsDamage ? $"Schemas may be missing, because {cause}." : throw new PermanentFailureException(cause)
             );
     }
 

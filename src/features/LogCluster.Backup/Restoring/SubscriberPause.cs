@@ -26,13 +26,15 @@ internal sealed class SubscriberPause(BackupContext node, StepSender steps, Rest
             );
     }
 
-    /// <summary>Starts or renews the pause. Throws <see cref="IOException"/> until it has taken effect, so the caller retries.</summary>
+    /// <summary>
+    /// Starts or renews the pause. Throws <see cref="RetryLaterException"/> until it has taken effect, so the caller retries.
+    /// </summary>
     public async Task RequireAsync()
     {
         var groups = await SendAsync(isPreview: false);
         Report(groups);
         if (groups.FindAll(group => group is { HasCommits: true, HasRevoked: false }) is [_, ..] pending)
-            throw new IOException(
+            throw new RetryLaterException(
                 $"members of {Excerpt.OfNames(pending.ConvertAll(group => group.Name))} have not revoked their partitions yet"
             );
     }

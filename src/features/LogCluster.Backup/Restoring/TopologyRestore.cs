@@ -18,10 +18,11 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     public async Task DeclareAsync(PlannedQueue queue)
     {
         var record = queue.Target;
-        record.TopicId = node.Image.FindTopic(record.Topic)?.Id ?? throw new InvalidDataException($"the topic {record.Topic} is missing");
+        record.TopicId = node.Image.FindTopic(record.Topic)?.Id
+            ?? throw new PermanentFailureException($"the topic {record.Topic} is missing");
         (record.Phase, record.MetadataOffset) = ((sbyte)QueuePhase.Creating, node.Image.NextOffset);
         if ((await ChangeAsync(record)).FindQueue(record.Id) is null)
-            throw new InvalidDataException("a client declared a queue with this name during the restore");
+            throw new PermanentFailureException("a client declared a queue with this name during the restore");
     }
 
     /// <summary>
@@ -45,7 +46,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     /// <summary>Waits until the surviving delayed exchanges have taken over on every broker's clock, so they skip no new message.</summary>
     public Task AwaitHandoverAsync() =>
         !Contents.IsRenamed && plan.Queues.Exists(queue => queue.Target.Copy?.DueMsMax > 0)
-            ? Task.Delay(TimeSpan.FromMilliseconds(2 * ClockSkewMsMax), node.Time, retries.Stop)
+            ? node.PauseAsync(2 * ClockSkewMsMax, retries.Stop)
             : Task.CompletedTask;
 
     /// <summary>Returns whether the request duplicates a queue that still exists, instead of recovering a deleted queue.</summary>
@@ -114,7 +115,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     private async Task<TopologyCache> ChangeAsync(IMessage change)
     {
         var topology = await Definitions.OpenTopologyAsync(node);
-        var result = await topology.TryChangeAsync(change) ?? throw new IOException("the AMQP topology leader does not respond");
-        return result.Refusal == 0 ? topology : throw new InvalidDataException(result.Text);
+        var result = await topology.TryChangeAsync(change) ?? throw new RetryLaterException("the AMQP topology leader does not respond");
+        return result.Refusal == 0 ? topology : throw new PermanentFailureException(result.Text);
     }
 }

@@ -59,9 +59,9 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
     public async Task RunAsync()
     {
         using var stopping = node.Stopping.Register(_wakes.Close);
-        for (var failureCount = 0; !node.Stopping.IsCancellationRequested; )
+        for (var failureCount = 0; !node.IsStopped; )
         {
-            var (seen, startMs) = (_wakes.Version, node.Time.MonotonicMs());
+            var (seen, startMs) = (_wakes.Version, node.MonotonicMs);
             var intervalMs = Math.Min(node.Config.BackupLagMs, node.Config.BackupRetentionMs) / 2;
             var pauseMs = intervalMs;
             if (node.IsCoordinator && node.Address.Length > 0)
@@ -69,7 +69,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
                 var (isComplete, problem) = await TryRoundAsync();
                 pauseMs =
                     problem.Length > 0 ? Backoff.FromMs(FirstPauseMs, intervalMs / 2).DelayMsAfter(failureCount + 1)
-                    : isComplete ? Math.Max(1, startMs + intervalMs - node.Time.MonotonicMs())
+                    : isComplete ? Math.Max(1, startMs + intervalMs - node.MonotonicMs)
                     : 1;
                 failureCount = problem.Length > 0 ? failureCount + 1 : 0;
                 Report(problem);
@@ -104,7 +104,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             Maintenance.StartIfDue(epoch, RoundOutcome.Completed);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
             _problem = e.Message.TrimEnd('.');
             await ReleaseAsync(copied: []);
@@ -117,7 +117,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
         var (requestedCount, again, startedAt) = (Requests.RequestedCount, _copyAgain.ToList(), node.Time.GetTimestamp());
         var newest = epoch.Newest;
         var previous = new RestorePoint { CompleteMs = newest.CompleteMs, Topics = await Maintenance.PrepareAsync(epoch, again) };
-        var (round, timeMs, monotonicMs) = (epoch.NextRound(), node.Runtime.WallClockMs, node.Time.MonotonicMs());
+        var (round, timeMs, monotonicMs) = (epoch.NextRound(), node.Runtime.WallClockMs, node.MonotonicMs);
         // Equal times mean that a topic is complete, so a clock that stands still or goes back must not repeat one.
         while (timeMs == newest.CompleteMs || newest.Topics.Exists(topic => topic.TimeMs == timeMs))
             timeMs++;
@@ -131,10 +131,10 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             if (newest.Topics.Exists(topic => node.Image.FindTopic(topic.Id) is null))
                 point.DeletedLogs = await steps.ReadDeletedLogsAsync();
             if (!epoch.IsCurrent())
-                throw new IOException("another broker has taken over");
+                throw new RetryLaterException("another broker has taken over");
             await epoch.WriteAsync(round, point, monotonicMs, isRequested: requestedCount > _servedCount);
         }
-        catch (IOException) when (epoch.IsCurrent())
+        catch (Exception e) when (e.IsTransient() && epoch.IsCurrent())
         {
             // A full repository accepts restore points again only after garbage collection.
             Maintenance.StartIfDue(epoch, RoundOutcome.Stalled);
@@ -166,13 +166,13 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
                 CopiedOffset = saved.CopiedOffset,
             };
         var request = new BackedUpOffsetsRequest { Logs = [.. logs] };
-        return node.LiveBrokers.ForEachAsync(StepSender.StepsAtOnce, async broker =>
+        return node.Cluster.LiveBrokers.ForEachAsync(StepSender.StepsAtOnce, async broker =>
         {
             try
             {
                 await steps.SendAsync(broker, RpcCalls.UpdateBackedUpOffsets, request);
             }
-            catch (IOException)
+            catch (Exception e) when (e.IsTransient())
             {
                 // The next round names this broker if it leads anything.
             }

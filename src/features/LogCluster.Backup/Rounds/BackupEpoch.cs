@@ -42,7 +42,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     public StoredPoint? Stored => _head is { Name: { } name } head ? new(name, head.Point) : null;
 
     /// <summary>The expected wall-clock time: the newest restore point's timestamp plus the monotonic time elapsed since.</summary>
-    public long ExpectedWallClockMs => _head.WallClockAt(node.Time.MonotonicMs());
+    public long ExpectedWallClockMs => _head.WallClockAt(node.MonotonicMs);
 
     /// <summary>The current steady time, which excludes clock jumps and long outages. Only the backup loop reads it.</summary>
     public long SteadyMs => ExpectedWallClockMs - SkewOf(Newest);
@@ -76,14 +76,14 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         var archive = new BackupArchive(node.Repositories.At(address), node.BackupId);
         var names = await archive.ListPointsAsync();
         if (names is [] && writer.IsInitialized(address, archive))
-            throw new IOException(
+            throw new RetryLaterException(
                 $"{address} has lost all restore points; mount its volume, or start over with logctl backup start {address}"
             );
         var newest = await archive.ReadFirstAsync(Enumerable.Reverse(names));
         var point = newest?.Point ?? new();
         await node.FetchImageAsync();
         if (!node.IsCoordinator || node.BackupId != archive.Id)
-            throw new IOException("another broker has taken over");
+            throw new RetryLaterException("another broker has taken over");
         // The next restore point inherits offsets and extents from this one, so it would put a valid signature on a forgery.
         if (
             newest is not null
@@ -120,7 +120,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             _head =
                 previous?.Archive.Id == archive.Id && previous._head.Name == newest?.Name && !previous.WasStopped
                     ? previous._head
-                    : new(newest?.Name, point, node.Time.MonotonicMs() - gapMs),
+                    : new(newest?.Name, point, node.MonotonicMs - gapMs),
             _candidates = candidates,
             _roundCount = node.NextRandom(FirstRoundMax),
         };
@@ -131,11 +131,11 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         Task ChooseIdAsync() => node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
     }
 
-    /// <summary>Throws <see cref="InvalidDataException"/> if a backup ends with a restore point in an unsupported format.</summary>
+    /// <summary>Throws <see cref="PermanentFailureException"/> if a backup ends with a restore point in an unsupported format.</summary>
     public static void RequireContinuable(StoredPoint? newest)
     {
         if (newest?.FormatFault is { } fault)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"{fault}; first run logctl cluster finalize --execute and logctl backup now on LogCluster 0.11.0, "
                     + "or use another repository: logctl backup start ADDRESS"
             );

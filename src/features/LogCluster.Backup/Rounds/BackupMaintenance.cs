@@ -123,7 +123,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// <summary>Starts a background maintenance pass if one is due.</summary>
     public void StartIfDue(BackupEpoch epoch, RoundOutcome outcome)
     {
-        var now = new PassStart(node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
+        var now = new PassStart(node.MonotonicMs, node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
         if (!IsDue(now, outcome) || epoch.Stored is not { } newest)
             return;
         var pass = Plan(outcome, now.StartMs);
@@ -165,7 +165,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         catch (Exception e)
         {
             // A bug must show in the status too, and must not repeat this pass, which would reuse its object names.
-            if (!BackupContext.IsExpected(e) && !node.Stopping.IsCancellationRequested)
+            if (!e.IsExpected() && !node.IsStopped)
                 node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "backup maintenance", e);
             _problem = $"repository maintenance has failed: {e.Message}";
         }
@@ -263,7 +263,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         bool IsActive() => epoch.IsCurrent() && (epoch.Address, epoch.Archive.Id) == (node.Address, node.BackupId);
 
         Task ThrottleAsync(long bytes) =>
-            IsActive() ? pacer.PayAsync(bytes, node.Stopping) : throw new IOException("repacking was interrupted");
+            IsActive() ? pacer.PayAsync(bytes, node.Stopping) : throw new RetryLaterException("repacking was interrupted");
     }
 
     private void ReportDamage(SavedTopic topic, Func<int, bool> isDamaged)

@@ -7,7 +7,7 @@ namespace LogCluster.Backup.Rounds;
 internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordinator)
 {
     /// <summary>The monotonic time at which this broker became the backup coordinator, or the repository address was set.</summary>
-    public long SinceMs { get; set; } = node.Time.MonotonicMs();
+    public long SinceMs { get; set; } = node.MonotonicMs;
 
     /// <summary>The age of the last complete restore point. If none exists, the time since backup attempts began.</summary>
     public long AgeMs =>
@@ -15,7 +15,7 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         {
             { Newest.CompleteMs: >= 0 and var completeMs } epoch => AgeOf(completeMs, epoch),
             { OldestMs: >= 0 and var oldestMs, Stored: not null } epoch => AgeOf(oldestMs, epoch),
-            _ => node.Time.MonotonicMs() - SinceMs,
+            _ => node.MonotonicMs - SinceMs,
         };
 
     /// <summary>Returns the backup status for an operator.</summary>

@@ -63,9 +63,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         await MarkAsync(second, RpcCalls.CaptureEndOffsets, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
-            throw new IOException($"{RegistryCall.Topic} has just been created");
+            throw new RetryLaterException($"{RegistryCall.Topic} has just been created");
         if (last.FindTopic(SystemTopic.Transactions.Name) is not null && Array.Exists(Coordinators, IsNew))
-            throw new IOException("a coordinator topic has just been created");
+            throw new RetryLaterException("a coordinator topic has just been created");
         if (!node.Failpoints.ReadsProgressFirst)
         {
             _point.Positions = await steps.ReadGroupOffsetsAsync(first);
@@ -73,7 +73,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         }
 
         if (Array.Find(Coordinators, kind => HasOtherLeaders(first.FindTopic(kind.Name) ?? second.FindTopic(kind.Name), last)) is { } moved)
-            throw new IOException($"a leader of {moved.Name} has changed");
+            throw new RetryLaterException($"a leader of {moved.Name} has changed");
         foreach (var topic in _point.Topics)
         {
             if (HasOtherLeaders(first.FindTopic(topic.Id), last) || HasOtherLeaders(second.FindTopic(topic.Id), last))
@@ -108,8 +108,8 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
     }
 
     /// <summary>
-    /// Throws <see cref="IOException"/> if the heap cannot hold a restore point, which is built outside the memory pools. The estimate
-    /// omits the groups of other brokers.
+    /// Throws <see cref="RetryLaterException"/> if the heap cannot hold a restore point, which is built outside the memory pools. The
+    /// estimate omits the groups of other brokers.
     /// </summary>
     private void RequireMemory()
     {
@@ -118,21 +118,22 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         var budgets = node.Runtime.Budgets;
         var neededBytes = CopyCount * node.StatePools.Sum(pool => pool.UsedBytes);
         if (neededBytes + budgets.All.Sum(pool => pool.UsedBytes) > budgets.HeapBytes / 4 * 3)
-            throw new IOException(
+            throw new RetryLaterException(
                 $"broker {node.Self} has too little free memory to copy the groups and AMQP declarations; "
                     + "delete unused ones, or give it more memory"
             );
     }
 
     /// <summary>
-    /// Groups missing transaction markers by topic. Throws <see cref="IOException"/> if a marker is missing from <c>__consumer_offsets</c>.
+    /// Groups missing transaction markers by topic. Throws <see cref="RetryLaterException"/> if a marker is missing from
+    /// <c>__consumer_offsets</c>.
     /// </summary>
     private static ILookup<string, string> ByTopic(AwaitMarkersResponse[] shards)
     {
         var problems = shards
             .SelectMany(shard => shard.Topics)
             .ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
-        return problems[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem ? throw new IOException(problem) : problems;
+        return problems[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem ? throw new RetryLaterException(problem) : problems;
     }
 
     private static CaptureOffsetsRequest.TopicMarks MarksOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
@@ -235,7 +236,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
                 })
                 : (await steps.SendAsync(leader, call, new() { Topics = topics, IsForStandby = StandbySelection is not null })).Topics;
         }
-        catch (IOException e)
+        catch (Exception e) when (e.IsTransient())
         {
             return topics.ConvertAll(_ => new CaptureOffsetsResponse.TopicResult { Problem = e.Message });
         }

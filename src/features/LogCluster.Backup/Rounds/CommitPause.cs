@@ -15,12 +15,12 @@ internal sealed class CommitPause(BackupContext node, StepSender steps)
 
     /// <summary>
     /// Runs an action while no transaction commits, and returns the topics that lack the marker of an earlier commit. Throws
-    /// <see cref="IOException"/> if a transaction has committed nevertheless, because a lease expired.
+    /// <see cref="RetryLaterException"/> if a transaction has committed nevertheless, because a lease expired.
     /// </summary>
     /// <param name="capture">Receives whether AMQP transactions may have changed queue states.</param>
     public async Task<AwaitMarkersResponse[]> RunAsync(MetadataImage image, List<string> stuckTopics, Func<bool, Task> capture)
     {
-        var (topic, id, startMs) = (image.FindTopic(SystemTopic.Transactions.Name), node.NewId(), node.Time.MonotonicMs());
+        var (topic, id, startMs) = (image.FindTopic(SystemTopic.Transactions.Name), node.NewId(), node.MonotonicMs);
         AwaitMarkersResponse[] unmarked;
         ResumeCommitsResponse[] resumed;
         try
@@ -39,9 +39,9 @@ internal sealed class CommitPause(BackupContext node, StepSender steps)
             resumed = await steps.SendToLeadersAsync(topic, RpcCalls.ResumeCommits, _ => new() { LeaseId = id });
         }
 
-        _leaseMs = (int)Math.Clamp(4 * (node.Time.MonotonicMs() - startMs), LeaseMsMin, CommitGate.LeaseMsMax);
+        _leaseMs = (int)Math.Clamp(4 * (node.MonotonicMs - startMs), LeaseMsMin, CommitGate.LeaseMsMax);
         return Array.TrueForAll(resumed, broker => broker.WasPaused)
             ? unmarked
-            : throw new IOException("the commit pause expired before all end offsets were captured");
+            : throw new RetryLaterException("the commit pause expired before all end offsets were captured");
     }
 }

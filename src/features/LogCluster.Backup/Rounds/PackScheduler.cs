@@ -16,7 +16,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
 
     private static readonly TimeSpan SlowFailureMin = TimeSpan.FromSeconds(1);
 
-    private readonly long _deadlineMs = node.Time.MonotonicMs() + (node.Config.BackupLagMs / 3);
+    private readonly long _deadlineMs = node.MonotonicMs + (node.Config.BackupLagMs / 3);
     private int _objectCount;
 
     /// <summary>The maximum pack size, which S3 accepts in one request.</summary>
@@ -77,7 +77,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
                         (upload, half) => new Upload(upload.Topic, [.. half])
                     ),
                 ];
-        } while (uploads.Count > 0 && node.Time.MonotonicMs() < _deadlineMs && epoch.Address == node.Address);
+        } while (uploads.Count > 0 && node.MonotonicMs < _deadlineMs && epoch.Address == node.Address);
     }
 
     private async Task TryCopyAsync(NodeId leader, Upload upload, ConcurrentStack<string> failures)
@@ -94,10 +94,11 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
             await CopyAsync(leader, upload);
             failures.Clear();
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
-            upload.Topic.Problem =
-                e is InvalidDataException ? $"broker {leader} has written a pack, but for broker {node.Self} {e.Message}" : e.Message;
+            upload.Topic.Problem = e.IsPermanent()
+                ? $"broker {leader} has written a pack, but for broker {node.Self} {e.Message}"
+                : e.Message;
             if (node.Time.GetElapsedTime(startedAt) >= SlowFailureMin)
                 failures.Push(upload.Topic.Problem);
         }

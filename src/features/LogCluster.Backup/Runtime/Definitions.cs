@@ -19,7 +19,7 @@ internal sealed class Definitions(List<IMessage> all)
     public static Definitions Of(RestorePoint point) =>
         new([.. point.Definitions.Select(value => MessageKinds.Decode((sbyte)value.Span[0], value.Span[1..])).OfType<IMessage>()]);
 
-    /// <summary>Reads all definitions that the cluster has confirmed to clients. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads all definitions that the cluster has confirmed to clients. Throws <see cref="RetryLaterException"/>.</summary>
     public static async Task<Definitions> ReadAsync(BackupContext node)
     {
         if (await FindTopologyAsync(node) is not { } topology)
@@ -40,11 +40,11 @@ internal sealed class Definitions(List<IMessage> all)
     public static async Task<TopologyCache?> FindTopologyAsync(BackupContext node) =>
         node.Image.FindTopic(SystemTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
 
-    /// <summary>Returns this node's topology cache once it is up to date. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns this node's topology cache once it is up to date. Throws <see cref="RetryLaterException"/>.</summary>
     public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
         (await node.RequireQueueService().OpenFrontendAsync())?.Topology is { HasLease: true } topology
             ? topology
-            : throw new IOException($"the leader of {SystemTopic.AmqpTopology.Name} does not respond");
+            : throw new RetryLaterException($"the leader of {SystemTopic.AmqpTopology.Name} does not respond");
 
     public List<ReadOnlyMemory<byte>> Encode() => all.ConvertAll(one => Topology.RecordOf(Uuid.Zero, one).Value!.Value);
 }

@@ -4,11 +4,11 @@ namespace LogCluster.Backup.Runtime;
 
 /// <summary>Caches one object store client per repository address. Only administrators can add addresses. Thread-safe.</summary>
 /// <param name="stop">Fails all object store calls when cancelled.</param>
-public sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
+internal sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
 {
     private readonly Dictionary<BucketAddress, IObjectStore> _stores = [];
 
-    /// <summary>Opens the repository at an address. Throws <see cref="InvalidDataException"/> if the address is invalid.</summary>
+    /// <summary>Opens the repository at an address. Throws <see cref="PermanentFailureException"/> if the address is invalid.</summary>
     public BackupRepository At(string text)
     {
         var address = Parse(text);
@@ -40,12 +40,12 @@ public sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, T
                 {
                     Directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)),
                 },
-                _ => throw new InvalidDataException("the backup directory requires an absolute path"),
+                _ => throw new PermanentFailureException("the backup directory requires an absolute path"),
             };
         }
         catch (FormatException e)
         {
-            throw new InvalidDataException(e.Message.TrimEnd('.'), e);
+            throw new PermanentFailureException(e.Message.TrimEnd('.'), e);
         }
     }
 }

@@ -3,6 +3,7 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Runtime;
 using LogCluster.StateMachines;
 using static LogCluster.Protocol.RestorePoint;
 
@@ -11,12 +12,13 @@ namespace LogCluster.Backup.Steps;
 /// <summary>Reads and restores the state of this broker's group, share and transaction coordinators. Thread-safe.</summary>
 internal sealed class CoordinatorSteps(BackupContext node)
 {
-    private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(2);
-    private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
+    private const int MarkerTimeoutMs = 2_000;
+
+    private static readonly RetryPolicy MarkerPolls = RetryPolicy.Every(2);
 
     private async Task<GroupOffsetsResponse> ReadGroupOffsetsAsync(int shard, long markerOffset)
     {
-        var listed = await node.Groups.ListPositionsAsync(shard, markerOffset) ?? throw NotReady(SystemTopic.Offsets, shard);
+        var listed = await node.Services.Groups.ListPositionsAsync(shard, markerOffset) ?? throw NotReady(SystemTopic.Offsets, shard);
         return new()
         {
             Shards = [new() { Shard = shard, MarkerOffset = listed.MarkerEndOffset }],
@@ -61,15 +63,19 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>Waits for the markers of the transactions that are committing now. Returns the topics that still lack one.</summary>
-    public Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard) => AwaitMarkersAsync(shard, MarkerTimeout, []);
+    public Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard) => AwaitMarkersAsync(shard, MarkerTimeoutMs, []);
 
     /// <summary>Pauses commits, and waits up to half of the lease for the markers of earlier commits.</summary>
     public async Task<AwaitMarkersResponse> PauseCommitsAsync(CommitLeaseRequest request)
     {
-        node.Transactions.Commits.Pause(request.LeaseId, request.DurationMs);
-        var timeout = TimeSpan.FromMilliseconds(request.DurationMs / 2);
-        var shards = await request.Shards.Select(shard => AwaitMarkersAsync(shard, timeout, request.StuckTopics)).InOrderAsync();
-        return new() { Topics = [.. shards.SelectMany(shard => shard.Topics)], HasQueueCommits = node.Transactions.HasQueueCommits };
+        node.Services.Transactions.Coordinator.Commits.Pause(request.LeaseId, request.DurationMs);
+        var timeoutMs = request.DurationMs / 2;
+        var shards = await request.Shards.Select(shard => AwaitMarkersAsync(shard, timeoutMs, request.StuckTopics)).InOrderAsync();
+        return new()
+        {
+            Topics = [.. shards.SelectMany(shard => shard.Topics)],
+            HasQueueCommits = node.Services.Transactions.Coordinator.HasQueueCommits,
+        };
     }
 
     /// <summary>Returns the committed offsets in several partitions of <c>__consumer_offsets</c>.</summary>
@@ -79,19 +85,12 @@ internal sealed class CoordinatorSteps(BackupContext node)
     public static GroupOffsetsResponse Combine(IReadOnlyCollection<GroupOffsetsResponse> parts) =>
         new() { Positions = [.. parts.SelectMany(part => part.Positions)], Shards = [.. parts.SelectMany(part => part.Shards)] };
 
-    private async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard, TimeSpan timeout, List<string> stuckTopics)
+    private async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard, long timeoutMs, List<string> stuckTopics)
     {
-        var startedAt = node.Time.GetTimestamp();
-        var missing = await ListAsync();
-        while (
-            missing.Exists(one => !stuckTopics.Contains(QueueParticipants.TopicOf(one.Partition)))
-            && node.Time.GetElapsedTime(startedAt) < timeout
-        )
-        {
-            await Task.Delay(MarkerPause, node.Time, CancellationToken.None);
-            missing = [.. missing.Intersect(await ListAsync())];
-        }
-
+        List<(long Offset, TopicPartition Partition)>? earlier = null;
+        var missing = await node.RetryAsync(MarkerPolls, node.MonotonicMs + timeoutMs, ListStillMissingAsync, isFinal: markers =>
+            markers.TrueForAll(one => stuckTopics.Contains(QueueParticipants.TopicOf(one.Partition)))
+        );
         var topics = missing.ConvertAll(one => new AwaitMarkersResponse.UnmarkedTopic
         {
             Name = QueueParticipants.TopicOf(one.Partition),
@@ -99,8 +98,12 @@ internal sealed class CoordinatorSteps(BackupContext node)
         });
         return new() { Topics = topics };
 
-        async Task<List<(long Offset, TopicPartition Partition)>> ListAsync() =>
-            await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(SystemTopic.Transactions, shard);
+        async Task<List<(long Offset, TopicPartition Partition)>> ListStillMissingAsync()
+        {
+            var unmarked = await node.Services.Transactions.Coordinator.ListUnmarkedAsync(shard)
+                ?? throw NotReady(SystemTopic.Transactions, shard);
+            return earlier = earlier is null ? unmarked : [.. earlier.Intersect(unmarked)];
+        }
     }
 
     /// <summary>
@@ -118,7 +121,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 one.Metadata,
                 one.IsRocketMq
             ));
-        BackupContext.Check(await node.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
+        Failures.Check(await node.Services.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
     }
 
     public async Task<SubscriberList> PauseSubscribersAsync(PauseSubscribersRequest request)
@@ -126,7 +129,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
         var response = new SubscriberList();
         foreach (var shard in request.Shards.Distinct())
         {
-            var listed = await node.Groups.PauseSubscribersAsync(shard, request) ?? throw NotReady(SystemTopic.Offsets, shard);
+            var listed = await node.Services.Groups.PauseSubscribersAsync(shard, request) ?? throw NotReady(SystemTopic.Offsets, shard);
             response.Groups.AddRange(listed.Groups);
         }
 
@@ -141,21 +144,21 @@ internal sealed class CoordinatorSteps(BackupContext node)
             Ranges = value.StateBatches.ConvertAll(StateRange.From),
             Notes = VersionPrefix.Decode<QueueNotes>(value.Notes) is { } notes ? Translate(notes) : null,
         };
-        BackupContext.Check(await node.Queues.Coordinator.RestoreAsync(new(share.Group, new(share.TopicId, share.Partition)), state));
+        Failures.Check(await node.Queues.Coordinator.RestoreAsync(new(share.Group, new(share.TopicId, share.Partition)), state));
     }
 
     /// <summary>
-    /// Creates the share group for restored states. A share group with members is not changed. Throws <see cref="InvalidDataException"/> if
-    /// a group of another type has the name.
+    /// Creates the share group for restored states. A share group with members is not changed. Throws
+    /// <see cref="PermanentFailureException"/> if a group of another type has the name.
     /// </summary>
     public async Task CreateShareGroupAsync(List<SavedShare> shares)
     {
         var partitions = shares.ToDictionary(share => new TopicIdPartition(share.TopicId, share.Partition), _ => ShareState.NoOffset);
         var error = (await node.Queues.Groups.AlterOffsetsAsync(shares[0].Group, partitions))?.Code ?? ErrorCode.None;
         if (error == ErrorCode.GroupIdNotFound)
-            throw new InvalidDataException("a consumer group has the same name; delete that group");
+            throw new PermanentFailureException("a consumer group has the same name; delete that group");
         if (error.IsRetriable())
-            BackupContext.Check(error);
+            Failures.Check(error);
     }
 
     public async Task WriteSchemasAsync(RestoreSchemasRequest request)
@@ -164,13 +167,13 @@ internal sealed class CoordinatorSteps(BackupContext node)
             !await node.RequireRegistry()
                 .TryRestoreAsync(request.Records.ConvertAll(one => new StateRecord(one.Key, one.Value)), request.Offset)
         )
-            throw new IOException("the schemas cannot be written, or another registry is still running");
+            throw new RetryLaterException("the schemas cannot be written, or another registry is still running");
     }
 
     public async Task SkipProducerIdsAsync(long firstIdMin)
     {
-        if (!await node.ProducerIds.TrySkipToAsync(firstIdMin))
-            throw new IOException($"broker {node.Self} cannot allocate producer ids");
+        if (!await node.Services.Transactions.ProducerIds.TrySkipToAsync(firstIdMin))
+            throw new RetryLaterException($"broker {node.Self} cannot allocate producer ids");
     }
 
     /// <summary>
@@ -196,6 +199,6 @@ internal sealed class CoordinatorSteps(BackupContext node)
         };
     }
 
-    private static IOException NotReady(SystemTopic coordinators, int shard) =>
+    private static RetryLaterException NotReady(SystemTopic coordinators, int shard) =>
         new($"the coordinator of {coordinators.Name}-{shard} is not ready");
 }

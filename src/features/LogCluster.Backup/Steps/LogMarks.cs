@@ -144,7 +144,7 @@ internal sealed class LogMarks(BackupContext node)
 
     private static async ValueTask<long> FindHighWatermarkAsync(Partition led) =>
         (await led.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Found?.Offset
-        ?? throw new IOException($"the new leader of {led.TopicPartition} waits for its replicas");
+        ?? throw new RetryLaterException($"the new leader of {led.TopicPartition} waits for its replicas");
 
     /// <summary>Runs an offset capture for each requested partition. A failure affects only that partition's topic.</summary>
     private async Task<CaptureOffsetsResponse> ForEachAsync(CaptureOffsetsRequest request, Func<Partition, SavedPartition, Task> mark)
@@ -158,11 +158,11 @@ internal sealed class LogMarks(BackupContext node)
                 foreach (var saved in topic.Partitions)
                 {
                     if (node.Partitions.Find(topic.Id, saved.Index) is not { IsLeader: true } led)
-                        throw new IOException($"broker {node.Self} does not lead {topic.Name}-{saved.Index}");
+                        throw new RetryLaterException($"broker {node.Self} does not lead {topic.Name}-{saved.Index}");
                     await mark(led, saved);
                 }
             }
-            catch (Exception e) when (BackupContext.IsExpected(e))
+            catch (Exception e) when (e.IsExpected())
             {
                 response.Topics[^1].Problem = e.Message;
             }

@@ -41,7 +41,7 @@ internal sealed class LogRestorer
     {
         (_node, _saved) = (node, saved);
         _partition = node.Partitions.Find(targetId, _saved.Index)
-            ?? throw new IOException($"broker {node.Self} lacks partition {_saved.Index}");
+            ?? throw new RetryLaterException($"broker {node.Self} lacks partition {_saved.Index}");
         _epoch = _partition.Leadership.Epoch;
         CheckLeading();
     }
@@ -53,11 +53,13 @@ internal sealed class LogRestorer
     /// <summary>Returns whether appending an extent would leave no offset gap.</summary>
     public bool Accepts(Extent extent) => extent.FromOffset <= Math.Max(EndOffset, _saved.StartOffset);
 
-    /// <summary>Throws <see cref="IOException"/> unless the disk has room for these bytes and for the writes of other topics.</summary>
+    /// <summary>
+    /// Throws <see cref="RetryLaterException"/> unless the disk has room for these bytes and for the writes of other topics.
+    /// </summary>
     public void CheckSpace(long bytes)
     {
         if (_node.Partitions.Directories.Of(_partition.Log).LacksHeadroom(bytes))
-            throw new IOException($"the disk of broker {_node.Self} is nearly full");
+            throw new RetryLaterException($"the disk of broker {_node.Self} is nearly full");
     }
 
     /// <summary>Completes a filled log: aborts open transactions, rewinds an exchange, flushes, and sets the log start offset.</summary>
@@ -66,7 +68,7 @@ internal sealed class LogRestorer
         if (_saved.StartOffset == _saved.EndOffset)
             SkipTo(_saved.EndOffset);
         if (EndOffset < _saved.EndOffset)
-            throw new IOException($"the new leader of {_partition.TopicPartition} lacks records");
+            throw new RetryLaterException($"the new leader of {_partition.TopicPartition} lacks records");
         if (_node.Failpoints.AbortsOpenTransactions)
             AbortTransactions(long.MaxValue, _node.Runtime.WallClockMs);
         SkipTo(nextOffsetMin);
@@ -222,7 +224,7 @@ internal sealed class LogRestorer
                 gapOffset = cursor.Header.BaseOffset;
         }
 
-        BackupContext.Check(cursor.Error);
+        Failures.Check(cursor.Error);
         return [.. producers.Where(producer => producer.TransactionFirstOffset < gapOffset).Select(producer => producer.ProducerId)];
     }
 
@@ -246,7 +248,7 @@ internal sealed class LogRestorer
     private void Append(Memory<byte> batches)
     {
         if (_partition.Producing.AppendRestored(batches, _epoch) is not ErrorCode.None and var error)
-            throw new IOException($"{_partition.TopicPartition} rejects writes: {error}");
+            throw new RetryLaterException($"{_partition.TopicPartition} rejects writes: {error}");
     }
 
     public async Task WaitForReplicasAsync(long offset)
@@ -260,10 +262,10 @@ internal sealed class LogRestorer
     private void CheckLeading()
     {
         if (!_partition.Settings.IsHidden || !_partition.Producing.CanAppendAs(_epoch))
-            throw new IOException($"broker {_node.Self} does not lead {_partition.TopicPartition}");
+            throw new RetryLaterException($"broker {_node.Self} does not lead {_partition.TopicPartition}");
     }
 
-    private IOException ReplicasMissing() => new($"the followers of {_partition.TopicPartition} are not catching up");
+    private RetryLaterException ReplicasMissing() => new($"the followers of {_partition.TopicPartition} are not catching up");
 
     private static RecordBatchHeader HeaderOf(Memory<byte> batches) =>
         RecordBatchHeader.TryRead(batches.Span, out var header) == BatchReadStatus.Complete && header.SizeBytes <= batches.Length

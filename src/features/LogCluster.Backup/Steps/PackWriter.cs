@@ -11,7 +11,7 @@ namespace LogCluster.Backup.Steps;
 /// <summary>Copies the next batches of some partitions of a topic into one pack. An instance serves one step.</summary>
 internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisposable
 {
-    private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(100);
+    private const int DownloadPauseMs = 100;
 
     private PooledBuffer _buffer = first;
     private int _length;
@@ -26,7 +26,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
         foreach (var saved in response.Partitions)
         {
             var replica = node.Partitions.Find(request.TopicId, saved.Index)
-                ?? throw new IOException($"{request.Topic}-{saved.Index} has moved");
+                ?? throw new RetryLaterException($"{request.Topic}-{saved.Index} has moved");
             var extent = await writer.AddAsync(replica, saved);
             extent.Pack = request.Pack;
             if (extent.EndOffset > extent.FromOffset)
@@ -76,15 +76,15 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     }
 
     /// <summary>
-    /// Throws <see cref="IOException"/> if the replica was truncated or compacted after its offsets were captured. Compaction proceeds past
-    /// the captured offset only on a nearly full disk.
+    /// Throws <see cref="RetryLaterException"/> if the replica was truncated or compacted after its offsets were captured. Compaction
+    /// proceeds past the captured offset only on a nearly full disk.
     /// </summary>
     private static void CheckUnchanged(Partition replica, SavedPartition saved, long fromOffset)
     {
         if (!LogMarks.HasEndOf(saved, replica.Log))
-            throw new IOException($"{replica.TopicPartition} was truncated during its upload");
+            throw new RetryLaterException($"{replica.TopicPartition} was truncated during its upload");
         if (LogMarks.IsCompactedSince(saved, replica, fromOffset))
-            throw new IOException($"{replica.TopicPartition} was compacted during its upload");
+            throw new RetryLaterException($"{replica.TopicPartition} was compacted during its upload");
     }
 
     /// <summary>Reads the next batches to copy; null if the log ends with a gap, which Kafka's compaction can leave.</summary>
@@ -111,17 +111,13 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
             if (read is { Error: ErrorCode.CorruptMessage, IsRemote: false })
                 throw Damaged(replica, saved.CopiedOffset);
             if (read.Error == ErrorCode.OffsetOutOfRange)
-                throw new IOException($"records of {replica.TopicPartition} were deleted during their upload");
-            if (
-                !read.IsPending
-                || node.Stopping.IsCancellationRequested
-                || node.Time.GetElapsedTime(startedAt) > BackupRepository.RequestTimeout
-            )
+                throw new RetryLaterException($"records of {replica.TopicPartition} were deleted during their upload");
+            if (!read.IsPending || node.IsStopped || node.Time.GetElapsedTime(startedAt) > BackupRepository.RequestTimeout)
                 throw new IOException($"{replica.TopicPartition} cannot be read at offset {saved.CopiedOffset}");
             if (read.Loading is { } loading)
-                await loading.WaitForAsync(1, DownloadPause);
+                await loading.WaitForAsync(1, TimeSpan.FromMilliseconds(DownloadPauseMs));
             else
-                await Task.Delay(DownloadPause, node.Time, CancellationToken.None);
+                await node.PauseAsync(DownloadPauseMs);
         }
     }
 

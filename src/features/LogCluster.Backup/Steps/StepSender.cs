@@ -1,17 +1,15 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Coordination;
-using LogCluster.Node.Rpc;
 
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Sends the backup coordinator's internal RPC requests (steps) to brokers. Throws <see cref="IOException"/> for a transient failure, and
-/// <see cref="InvalidDataException"/> for a permanent one. Each running step has its own connection, because responses are ordered.
-/// Thread-safe.
+/// Sends the backup coordinator's internal RPC requests (steps) to brokers. Throws <see cref="RetryLaterException"/> or
+/// <see cref="PermanentFailureException"/>. Each running step has its own connection, because responses are ordered. Thread-safe.
 /// </summary>
-/// <param name="openRouter">Opens connections to the other brokers. The node closes them.</param>
-internal sealed class StepSender(BackupContext node, RpcTable local, Func<LeaderRouter> openRouter)
+/// <param name="purpose">The prefix of the client id.</param>
+internal sealed class StepSender(BackupContext node, string purpose)
 {
     /// <summary>The number of concurrent steps per broker, which hides object store latency.</summary>
     public const int StepsAtOnce = 4;
@@ -25,8 +23,8 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
     public Task SendAsync<TRequest>(SystemTopic coordinators, string key, RpcCall<TRequest, EmptyMessage> call, TRequest request)
         where TRequest : class, IMessage<TRequest>
     {
-        var topic = node.Image.FindTopic(coordinators.Name) ?? throw new IOException($"{coordinators.Name} cannot be created");
-        return SendAsync(LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count)), call, request);
+        var topic = node.Image.FindTopic(coordinators.Name) ?? throw new RetryLaterException($"{coordinators.Name} cannot be created");
+        return SendAsync(LeaderOf(topic, LeaderRouter.ShardOf(topic, key).Partition), call, request);
     }
 
     /// <summary>Sends a step to the leader of each partition of an internal topic, and returns the responses in partition order.</summary>
@@ -98,7 +96,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
                 Partitions = [.. led.Select(index => new RestorePoint.SavedPartition { Index = index, StartOffset = -1 })],
             };
             var result = (await SendAsync(led.Key, RpcCalls.CaptureEndOffsets, new() { Topics = [marks] })).Topics[0];
-            ranges.AddRange(result.Problem.Length == 0 ? result.Partitions : throw new IOException(result.Problem));
+            ranges.AddRange(result.Problem.Length == 0 ? result.Partitions : throw new RetryLaterException(result.Problem));
         }
 
         return ranges;
@@ -108,7 +106,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
     public async Task<List<RestorePoint.DeletedLog>> ReadDeletedLogsAsync()
     {
         var logs = new List<RestorePoint.DeletedLog>();
-        foreach (var broker in node.LiveBrokers)
+        foreach (var broker in node.Cluster.LiveBrokers)
             logs.AddRange((await SendAsync(broker, RpcCalls.DescribeDeletedLogs, new())).Logs);
         return [.. logs.OrderByDescending(log => log.EndOffset).DistinctBy(log => (log.TopicId, log.Partition))];
     }
@@ -119,22 +117,25 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         where TResponse : class, IMessage<TResponse>
     {
         if (RequiresCoordinator && !node.IsCoordinator)
-            throw new IOException($"broker {node.Self} is no longer the backup coordinator");
-        var result = await (broker == node.Self ? local.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request));
+            throw new RetryLaterException($"broker {node.Self} is no longer the backup coordinator");
+        var result = await (
+            broker == node.Self ? node.Services.BrokerCalls.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request)
+        );
         if (result.IsSuccess)
             return result.Response;
         throw result.Code switch
         {
-            ErrorCode.InvalidRequest or ErrorCode.MessageTooLarge => new InvalidDataException(result.Error.Message),
-            ErrorCode.UnsupportedVersion => new IOException($"broker {broker} runs Apache Kafka; migrate it to LogCluster"),
-            _ => (Exception)new IOException(result.Error.Message),
+            ErrorCode.InvalidRequest or ErrorCode.MessageTooLarge => new PermanentFailureException(result.Error.Message),
+            ErrorCode.UnsupportedVersion => new RetryLaterException($"broker {broker} runs Apache Kafka; migrate it to LogCluster"),
+            _ => (Exception)new RetryLaterException(result.Error.Message),
         };
     }
 
-    public static NodeId LeaderOf(TopicImage topic, int partition) =>
-        topic.Partitions[partition].Leader is var leader && leader != NodeId.None
+    /// <summary>Returns the leader of a partition. Throws <see cref="RetryLaterException"/> during an election.</summary>
+    public NodeId LeaderOf(TopicImage topic, int partition) =>
+        node.Cluster.LeaderOf(topic, partition) is var leader && leader != NodeId.None
             ? leader
-            : throw new IOException($"{topic.Name}-{partition} has no leader");
+            : throw new RetryLaterException($"{topic.Name}-{partition} has no leader");
 
     private async Task<RpcResult<TResponse>> CallRemoteAsync<TRequest, TResponse>(
         NodeId broker,
@@ -151,7 +152,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         }
         catch (IOException e)
         {
-            throw new IOException($"broker {broker} does not respond", e);
+            throw new RetryLaterException($"broker {broker} does not respond", e);
         }
         finally
         {
@@ -165,7 +166,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         lock (_idle)
         {
             var idle = _idle.FindLast(one => one.Broker == broker);
-            return _idle.Remove(idle) ? idle.Router : openRouter();
+            return _idle.Remove(idle) ? idle.Router : node.Host.OpenRouter(purpose);
         }
     }
 }

@@ -371,8 +371,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     public void Charge(int count, long bytes)
     {
         Node.Metrics?.Delivered.Add(count);
-        Node.Traffic.OnFetched(bytes);
-        if (Node.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
+        Node.Services.Traffic.OnFetched(bytes);
+        if (Node.Services.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
             session.ThrottledUntilMs = Math.Max(session.ThrottledUntilMs, Node.MonotonicMs + pauseMs);
     }
 
@@ -518,7 +518,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             return;
         const int BudgetParts = 64;
         var bytes = Math.Clamp(
-            Math.Min(Node.Runtime.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
+            Math.Min(Node.Runtime.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Services.Quotas.FetchBytesMax(session.Client)),
             1,
             Math.Clamp(session.OutboundLimiter.CreditBytes, 1, CreditBytesMax)
         );

@@ -89,7 +89,7 @@ internal sealed class ChannelPublisher
             request.Message.Release();
         }
 
-        Node.Quotas.ChargeProduced(
+        Node.Services.Quotas.ChargeProduced(
             _session.Client,
             (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count + (routed.Replies?.Count ?? 0))
         );
@@ -274,7 +274,7 @@ internal sealed class ChannelPublisher
             return;
         var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
         routed.Message = DeliveryDelays.Wrap(routed.Message, instructions, routed.Queues, delayQueue);
-        Node.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
+        Node.Services.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
         routed.DelayedTargets = [.. routed.Queues];
         routed.Queues.Clear();
         routed.Queues.Add(delayQueue);

@@ -28,7 +28,8 @@ internal sealed class ClientIdClaim(ClientSession session)
             if (session.QueueFrontend.ClientIds.TryAdd(Key, session.Id) && (IsGenerated || !await IsUsedElsewhereAsync()))
                 return true;
             Release();
-            await session.Node.PauseAsync(1 + (session.Node.NextRandom() % RetryPauseMsMax));
+            if (!await session.Node.PauseAsync(1 + (session.Node.NextRandom() % RetryPauseMsMax)))
+                break;
         }
 
         return false;

@@ -108,7 +108,7 @@ internal sealed class ClientSession
     public MemoryBudget ShareOf(MemoryBudget budget) => budget.ShareOf(Connection.Caller.Principal);
 
     /// <summary>Starts timing a strand turn, which is charged to the client's quota.</summary>
-    public void BeginTurn() => _usage = Node.Quotas.BeginWork(Client);
+    public void BeginTurn() => _usage = Node.Services.Quotas.BeginWork(Client);
 
     public void EndTurn() => _usage?.ChargeTime();
 
@@ -268,7 +268,7 @@ internal sealed class ClientSession
         new(ReplyCode.ResourceLocked, $"cannot obtain exclusive access to locked {queue}");
 
     public void Log(AmqpException reason) =>
-        Node.Runtime.Logging.Of(LogArea.Network).LogAmqpClientFailed(Connection.Remote, Excerpt.OfBytes(reason.ReplyText, 500));
+        Node.LogOf(LogArea.Network).LogAmqpClientFailed(Connection.Remote, Excerpt.OfBytes(reason.ReplyText, 500));
 
     private T? Guard<T>(T? found, string kind, string name, AclOperation operation)
         where T : Destination

@@ -104,7 +104,7 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
         var (node, links) = (frontend.Node, frontend.Links);
         var brokers = IsLocal
             ? [node.Self]
-            : node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
+            : node.Image.Brokers.Keys.Where(broker => node.Cluster.IsLive(broker) && !links.RunsKafka(broker)).ToList();
         var results = await brokers.Select(broker => links.CallAsync<SurveyResult>(broker, survey)).InOrderAsync();
         return [.. results.Where((_, index) => !links.RunsKafka(brokers[index]))];
     }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -13,7 +14,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
 {
-    private const int RetryPauseMs = 10_000;
+    private static readonly RetryPolicy CreationRetries = RetryPolicy.Every(10_000);
 
     /// <summary>The source queues whose dead-letter queue is being created, each with the last failure reason.</summary>
     private readonly ConcurrentDictionary<Uuid, string?> _running = new();
@@ -43,8 +44,7 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
     {
         try
         {
-            while (!frontend.Node.IsStopped && !await TryCreateAsync(id))
-                await frontend.Node.PauseAsync(RetryPauseMs);
+            await frontend.Node.RetryAsync(CreationRetries, RetryPolicy.NoDeadline, () => TryCreateAsync(id));
         }
         finally
         {
@@ -65,7 +65,7 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
         catch (AmqpException e)
         {
             if (_running[id] != e.Message)
-                frontend.Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(source.Record.Resource, e.Message);
+                frontend.Node.LogOf(LogArea.Groups).LogAmqpForwardingWaits(source.Record.Resource, e.Message);
             _running[id] = e.Message;
             return false;
         }

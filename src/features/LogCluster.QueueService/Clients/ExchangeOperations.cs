@@ -76,8 +76,11 @@ internal readonly struct ExchangeOperations(ClientSession session)
         if (
             current.Arguments.Find(AmqpExchange.AlternateArgument)?.Text is { } other
             && session.Topology.FindExchange(session.VirtualHost, other) is { } alternate
-            && (RouteOwner.IsReplaced(current.Record.Owner, owner) || !current.Owner.MayRoute(session.Node.Authorizer, current, alternate))
-            && new RouteOwner(owner).MayRoute(session.Node.Authorizer, current, alternate)
+            && (
+                RouteOwner.IsReplaced(current.Record.Owner, owner)
+                || !current.Owner.MayRoute(session.Node.Services.Authorizer, current, alternate)
+            )
+            && new RouteOwner(owner).MayRoute(session.Node.Services.Authorizer, current, alternate)
         )
             await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = owner });
     }
@@ -172,7 +175,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
         if (
             request.Unbinds
                 ? known is null
-                : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true
+                : known?.Owner.MayRoute(session.Node.Services.Authorizer, source, target) == true
                     && !RouteOwner.IsReplaced(known.Record.Owner, binding.Owner)
         )
         {

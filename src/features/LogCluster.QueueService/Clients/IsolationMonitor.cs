@@ -16,7 +16,7 @@ internal sealed class IsolationMonitor(AmqpContext node, TopologyCache topology)
 
     private volatile bool _hasTimedOut;
 
-    private bool HasContact => topology.HasLease || !node.Gate.IsInDoubt;
+    private bool HasContact => topology.HasLease || !node.Services.Gate.IsInDoubt;
 
     /// <summary>Throws CONNECTION_FORCED if the node is isolated, to reject a new connection. Clients retry after this error.</summary>
     public void ThrowIfIsolated()
@@ -35,7 +35,7 @@ internal sealed class IsolationMonitor(AmqpContext node, TopologyCache topology)
             silentMs = HasContact ? 0 : silentMs + CheckIntervalMs;
             var hasTimedOut = silentMs > node.Config.BrokerSessionTimeoutMs;
             if (hasTimedOut && !_hasTimedOut)
-                node.Runtime.Logging.Of(LogArea.Network).LogAmqpNodeIsolated();
+                node.LogOf(LogArea.Network).LogAmqpNodeIsolated();
             _hasTimedOut = hasTimedOut;
             if (hasTimedOut)
                 connections.All.ForEach(open => open.PostClose(CloseReason()));

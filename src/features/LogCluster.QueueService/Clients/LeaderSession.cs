@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Links;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;
@@ -37,7 +38,7 @@ internal sealed class LeaderSession : ILinkReceiver
     private volatile int _epoch;
     private long _serial;
     private Phase _phase = Phase.Detached;
-    private int _retryPauseMs;
+    private long _retryPauseMs;
     private long _retryAtMs = long.MinValue;
     private bool _isLeaving;
     private long _optionsVersion = -1;
@@ -308,7 +309,7 @@ internal sealed class LeaderSession : ILinkReceiver
         if (monotonicMs >= _retryAtMs)
         {
             leader = Queue.LeaderOf(_partition, _session.Node);
-            _retryPauseMs = RetryDelays.After(_retryPauseMs);
+            _retryPauseMs = RetryPolicy.Failover.PauseMsAfter(_retryPauseMs);
             _retryAtMs = monotonicMs + _retryPauseMs;
         }
 

@@ -80,7 +80,7 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
     {
         if (!target.Record.ParkedFrom.Contains(queue.Name))
             (await session.ChangeAsync(new QueueRecord { Id = target.Id, ParkedFrom = [queue.Name] })).ThrowIfRefused();
-        session.Node.Quotas.ChargeProduced(session.Client, letter.Bytes.Length);
+        session.Node.Services.Quotas.ChargeProduced(session.Client, letter.Bytes.Length);
         var publication = session.QueueFrontend.Writers.Forward(letter, [target], session.Strand.Wake);
         await session.Waits.UntilAsync(() => publication.IsDone, "a queue to accept a message");
         if (publication.IsRefused || session.Topology.FindQueue(target.Id) is null)

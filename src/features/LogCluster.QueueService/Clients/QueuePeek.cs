@@ -50,7 +50,7 @@ internal sealed class QueuePeek(QueueFrontend frontend, LeaderTable leaders, Rpc
                 || share.IsClosed
             )
                 return new Fault(ErrorCode.NotLeaderOrFollower, null);
-            if (context.Connection.ResponseRoomBytes == 0 || Node.Quotas.IsOverFetchQuota(Client))
+            if (context.Connection.ResponseRoomBytes == 0 || Node.Services.Quotas.IsOverFetchQuota(Client))
                 return new Fault(ErrorCode.ThrottlingQuotaExceeded, null);
             return Read(queue, share, request.Offset);
         }
@@ -90,7 +90,7 @@ internal sealed class QueuePeek(QueueFrontend frontend, LeaderTable leaders, Rpc
             position--;
         }
 
-        Node.Quotas.ChargeFetched(Client, batches.WrittenCount);
+        Node.Services.Quotas.ChargeFetched(Client, batches.WrittenCount);
         return new PeekQueueResponse { Batches = batches.WrittenMemory, NextOffset = position };
 
         bool Add(in RecordView record, SourceBatch source)

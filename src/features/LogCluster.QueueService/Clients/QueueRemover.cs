@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Links;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -19,7 +20,8 @@ namespace LogCluster.QueueService.Clients;
 internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     private const int FlushTimeoutMs = 3_000;
-    private const int RetryPauseMs = 200;
+
+    private static readonly RetryPolicy FlushRetries = RetryPolicy.Every(200);
 
     private ImmutableHashSet<Uuid> _deferred = [];
 
@@ -78,14 +80,16 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
 
     private async Task RemoveWhenFlushedAsync(AmqpQueue queue)
     {
-        for (; Exists(queue); await node.PauseAsync(RetryPauseMs))
+        await node.RetryAsync(FlushRetries, RetryPolicy.NoDeadline, async () =>
         {
+            if (!Exists(queue))
+                return true;
             // A bound queue would continue to reject the publishers of its exchanges.
             foreach (var (_, binding) in topology.BindingsTo(queue))
                 await topology.TryChangeAsync(new TopologyRemoval { Id = binding.Id });
             await RemoveIfFlushedAsync(queue, new() { Id = queue.Id });
-        }
-
+            return false;
+        });
         ImmutableInterlocked.Update(ref _deferred, ids => ids.Remove(queue.Id));
     }
 
@@ -96,23 +100,24 @@ internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, Amqp
             return null;
         var force = queue.IsDelayQueue ? "force=true in the management API" : "logctl queues delete --force";
         var hasWaited = false;
-        for (var endMs = node.MonotonicMs + FlushTimeoutMs; Exists(queue); await node.PauseAsync(RetryPauseMs))
+        if (await node.RetryAsync(FlushRetries, node.MonotonicMs + FlushTimeoutMs, TryFlushAsync) || node.IsStopped)
+            return null;
+        if (hasWaited)
+            return $"its messages wait at the length limit of an operator policy; consume the full queue, raise the limit, or use {force}";
+        return queue.Options.Declaration.RoutesDeadLetters
+            ? $"it has no leader, and its messages may wait at the length limit of an operator policy; retry, or use {force}"
+            : null;
+
+        async Task<bool> TryFlushAsync()
         {
+            if (!Exists(queue))
+                return true;
             var parts = await FlushOnceAsync(queue);
             if (parts.TrueForAll(part => part is { WaitsForRoom: false } && !(hasWaited && part.HasDeadLetters)))
-                return null;
+                return true;
             hasWaited |= parts.Exists(part => part is { WaitsForRoom: true });
-            if (node.MonotonicMs < endMs)
-                continue;
-            if (hasWaited)
-                return "its messages wait at the length limit of an operator policy; "
-                    + $"consume the full queue, raise the limit, or use {force}";
-            return queue.Options.Declaration.RoutesDeadLetters
-                ? $"it has no leader, and its messages may wait at the length limit of an operator policy; retry, or use {force}"
-                : null;
+            return false;
         }
-
-        return null;
     }
 
     /// <summary>

@@ -46,7 +46,10 @@ internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageA
 
     public async Task<Fault?> PrepareDeletionAsync(string topic)
     {
-        if (IsUnloaded(topic) && frontend.Node.LeaderOf(frontend.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name), 0) != NodeId.None)
+        if (
+            IsUnloaded(topic)
+            && frontend.Node.Cluster.LeaderOf(frontend.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name), 0) != NodeId.None
+        )
             return new(ErrorCode.RequestTimedOut, $"Cannot delete {topic}, because this node has not loaded its queue yet. Retry.");
         var queues = Topology.Queues.FindAll(queue => queue.Record.Topic == topic || queue.Record.DelayTopic == topic);
         var obstacles = await queues.Select(frontend.Remover.FlushAsync).InOrderAsync();

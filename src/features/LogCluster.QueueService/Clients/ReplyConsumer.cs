@@ -74,7 +74,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
     /// <summary>Sends a reply, or only probes the address if the content is empty. Returns whether the consumer exists.</summary>
     public static async Task<bool> SendAsync(ReplyAddress to, ReadOnlyMemory<byte> content, ClientSession from)
     {
-        if (!from.Node.IsLive(to.Node))
+        if (!from.Node.Cluster.IsLive(to.Node))
             return false;
         var reply = new DirectReply
         {

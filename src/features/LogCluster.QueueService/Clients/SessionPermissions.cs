@@ -17,7 +17,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 {
     private const string Request = "AMQP";
 
-    private AmqpAccess _access = new(node.Authorizer, caller, Request);
+    private AmqpAccess _access = new(node.Services.Authorizer, caller, Request);
 
     public bool IsUnlimited => _access.OfKafka.IsUnlimited;
 
@@ -33,9 +33,9 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// <summary>Returns the stored <see cref="RouteOwner"/> for a declaration of this client; empty without an authorizer.</summary>
     /// <param name="isUnderPermission">Whether RabbitMQ permissions alone allow the declaration.</param>
     public string AsOwner(bool isUnderPermission) =>
-        isUnderPermission && node.Authorizer.Policy is not null
+        isUnderPermission && node.Services.Authorizer.Policy is not null
             ? RouteOwner.ForVirtualHost(caller)
-            : $"{RoutePermissions.AsOwner(caller, node.Authorizer.Policy is not null)}";
+            : $"{RoutePermissions.AsOwner(caller, node.Services.Authorizer.Policy is not null)}";
 
     /// <summary>Returns the owner value to store when this client creates a route between two queues or exchanges.</summary>
     public string AsOwnerOfRoute(Protection source, Protection target) =>
@@ -205,12 +205,18 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     public AmqpException Refusal(object subject, string denial) =>
         new(ReplyCode.AccessRefused, $"access to {subject} refused for user '{caller.Principal.Name}', who {denial}");
 
-    public void Audit(string change) => node.Authorizer.Audit.Changed(caller, Request, change);
+    public void Audit(string change) => node.Services.Authorizer.Audit.Changed(caller, Request, change);
 
     private AmqpException TopicRefusal(PermissionKind kind, Destination entry, string key)
     {
         var operation = kind == PermissionKind.Read ? AclOperation.Read : AclOperation.Write;
-        node.Authorizer.Audit.Denied(caller, Request, operation, entry.Guarded, new(false, "a topic permission excludes the routing key"));
+        node.Services.Authorizer.Audit.Denied(
+            caller,
+            Request,
+            operation,
+            entry.Guarded,
+            new(false, "a topic permission excludes the routing key")
+        );
         return Refusal($"topic '{Excerpt.Of(key)}' in {entry}", $"has no {AclWords.Of(kind)} topic permission for it");
     }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 
@@ -40,14 +41,10 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
         where T : class
     {
         var endMs = node.MonotonicMs + TimeoutMs;
-        for (var pauseMs = 2; ; pauseMs = RetryDelays.After(pauseMs))
-        {
-            if (await attempt() is { } result)
-                return result;
-            if (IsOver(endMs, needsClient: true))
-                throw Failure(awaited);
-            await node.PauseAsync(pauseMs);
-        }
+        // The deadline is part of the condition, because it moves if the client disconnects.
+        return await node.RetryAsync(RetryPolicy.Failover, RetryPolicy.NoDeadline, attempt, IsFinal) ?? throw Failure(awaited);
+
+        bool IsFinal(T? result) => result is not null || IsOver(endMs, needsClient: true);
     }
 
     /// <summary>Shortens the timeouts because the client has disconnected.</summary>
@@ -87,7 +84,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     private long CheckPauseMsOf(Waiter waiter) =>
         waiter is { EndMs: long.MaxValue, NeedsClient: true }
             ? CheckIntervalMs
-            : Math.Clamp((node.MonotonicMs - waiter.StartMs) / 3, CheckIntervalMs, RetryDelays.LongestMs);
+            : Math.Clamp((node.MonotonicMs - waiter.StartMs) / 3, CheckIntervalMs, RetryPolicy.Failover.PauseMsMax);
 
     private bool IsOver(long endMs, bool needsClient) =>
         node.IsStopped || node.MonotonicMs >= (needsClient ? Math.Min(endMs, _abandonedEndMs) : endMs);

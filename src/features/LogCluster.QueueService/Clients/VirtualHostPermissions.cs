@@ -1,6 +1,7 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -15,7 +16,7 @@ namespace LogCluster.QueueService.Clients;
 internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller caller)
 {
     private const string Request = "AMQP";
-    private const int RetryPauseMs = 20;
+    private static readonly RetryPolicy TopologyPolls = RetryPolicy.Every(20);
 
     private static readonly AclOperation[] OnNames =
     [
@@ -29,7 +30,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// <summary>The cluster operations that grant access to every virtual host. AlterConfigs creates and deletes virtual hosts.</summary>
     private static readonly AclOperation[] OnCluster = [AclOperation.Create, AclOperation.Delete, AclOperation.AlterConfigs];
 
-    private readonly Access _access = new(frontend.Node.Authorizer, caller, Request) { UsesOnlyAcls = true };
+    private readonly Access _access = new(frontend.Node.Services.Authorizer, caller, Request) { UsesOnlyAcls = true };
 
     /// <summary>The most recently authorized virtual host, cached with the ACL image used for the decision.</summary>
     private (string? Host, AclImage? Acls) _allowed;
@@ -37,7 +38,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// <summary>Whether the caller may use at least one virtual host.</summary>
     public bool HasAny => HasAll || HasPermissionOnAnyName || Permissions.HasPermissionIn(host: null);
 
-    private AmqpAccess Permissions => new(frontend.Node.Authorizer, caller, Request);
+    private AmqpAccess Permissions => new(frontend.Node.Services.Authorizer, caller, Request);
 
     private AmqpContext Node => frontend.Node;
 
@@ -50,13 +51,13 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// </summary>
     public void Require(string host, ReplyCode code = ReplyCode.AccessRefused)
     {
-        var acls = Node.Authorizer.Image?.Acls;
+        var acls = Node.Services.Authorizer.Image?.Acls;
         if (_access.IsUnlimited || _allowed == (host, acls))
             return;
         if (!AllowsByName(host) && !(MayHaveOlderNames(host) && AllowsOlderName(host)))
         {
             var names = Resource.Topic($"{ResourceNames.PrefixOf(host)}*");
-            Node.Authorizer.Audit.Denied(
+            Node.Services.Authorizer.Audit.Denied(
                 caller,
                 Request,
                 AclOperation.Describe,
@@ -78,14 +79,17 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// <param name="closing">Ends the wait for the topology.</param>
     public async Task RequireToOpenAsync(string host, CancellationToken closing)
     {
-        while (!frontend.Topology.HasLease && !AllowsByName(host) && MayHaveOlderNames(host))
-        {
-            if (Node.IsStopped || closing.IsCancellationRequested)
-                throw new IOException("The node timed out waiting for the AMQP topology.");
-            await Node.PauseAsync(RetryPauseMs);
-        }
-
+        var isDecidable = await Node.RetryAsync(
+            TopologyPolls,
+            RetryPolicy.NoDeadline,
+            () => Task.FromResult(CanDecide()),
+            isFinal: canDecide => canDecide || closing.IsCancellationRequested
+        );
+        if (!isDecidable)
+            throw new IOException("The node timed out waiting for the AMQP topology.");
         Require(host, ReplyCode.NotAllowed);
+
+        bool CanDecide() => frontend.Topology.HasLease || AllowsByName(host) || !MayHaveOlderNames(host);
     }
 
     public bool HasPermissionIn(string host) => Permissions.HasPermissionIn(host);
@@ -94,7 +98,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         HasAll
         || HasPermissionIn(host)
         || AccessPolicy
-            .SamplesFor(Node.Authorizer.Image?.Acls.Set, caller, ResourceType.Topic, ResourceNames.PrefixOf(host))
+            .SamplesFor(Node.Services.Authorizer.Image?.Acls.Set, caller, ResourceType.Topic, ResourceNames.PrefixOf(host))
             .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasPermissionOn(Resource.Topic(name)));
 
     /// <summary>

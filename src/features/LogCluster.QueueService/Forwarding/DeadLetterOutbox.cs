@@ -314,7 +314,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         catch (AmqpException e)
         {
             _relayRetryAtMs = Node.MonotonicMs + RelayRetryMs;
-            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(DeliveryDelays.Exchange, e.Message);
+            Node.LogOf(LogArea.Groups).LogAmqpForwardingWaits(DeliveryDelays.Exchange, e.Message);
         }
     }
 
@@ -336,10 +336,10 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         var (count, hasMore) = (0, true);
         while (await RunAndReplicateAsync(Step) && hasMore)
         {
-            if (count == 0)
-                await Node.PauseAsync(1);
-            else
+            if (count > 0)
                 await (_unread is { } unread ? WithinBudgetAsync(unread, static messages => messages, WriteAsync) : WriteAsync(batch));
+            else if (!await Node.PauseAsync(1))
+                return;
         }
 
         void Step()

@@ -316,7 +316,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         while (_unrouted.Count < LettersPerTurn && _window.Settings.HasRouter && _window.Dead.Take() is { } record)
         {
             var mayBeEarly = record.Reason == DeathReason.Due && Node.Failpoints.WaitsForDueTime;
-            var waitMs = mayBeEarly ? DelayedExchanges.RestMsOf(record.Facts.TimestampMs, Node.Runtime.Clock.DeliveryMs) : 0;
+            var waitMs = mayBeEarly ? DelayedExchanges.RestMsOf(record.Facts.TimestampMs, Node.Clock.DeliveryMs) : 0;
             _letters.Add(record.Offset, new(record.Reason, Node.MonotonicMs + waitMs));
             _unrouted.Enqueue(record.Offset);
         }
@@ -477,7 +477,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         if (reason == _waitReason)
             return;
         if (reason is not null)
-            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(queue.Record.Resource, reason.Text);
+            Node.LogOf(LogArea.Groups).LogAmqpForwardingWaits(queue.Record.Resource, reason.Text);
         (_waitReason, _window.Dead.WaitReason, _window.Dead.HasChanges) = (reason, reason, true);
     }
 

@@ -41,7 +41,7 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
         var lastDueMs = 0L;
         foreach (var (delayQueue, isDue) in delayQueues.SelectMany(one => new[] { (one, false), (one, true) }))
         {
-            var leader = node.LeaderOf(TopicOf(delayQueue, isDue), 0);
+            var leader = node.Cluster.LeaderOf(TopicOf(delayQueue, isDue), 0);
             var inquiry = new DelayInquiry
             {
                 DelayQueue = delayQueue.Id,

@@ -144,7 +144,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         readers.ForEach(search => search.Cursor.AdvanceTo(next));
         index?.AdvanceTo(next);
         if (chooser.Selector is not null)
-            Pause(chooser, node.Quotas.ChargeWork(chooser.User, work));
+            Pause(chooser, node.Services.Quotas.ChargeWork(chooser.User, work));
         return next > origin;
     }
 
@@ -169,7 +169,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
                     });
             search.Cursor.LookedAheadTo(priority, next);
             if (search.Selector is not null)
-                Pause(search, node.Quotas.ChargeWork(search.User, work));
+                Pause(search, node.Services.Quotas.ChargeWork(search.User, work));
             if (next <= origin)
                 return false;
             if (search.LookAhead is not null)

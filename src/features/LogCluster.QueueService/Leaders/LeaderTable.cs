@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Links;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
@@ -26,6 +27,8 @@ internal sealed class LeaderTable(
     private const int WatchIntervalMs = 1_000;
     private const int PoolTrimIntervalMs = 15_000;
     private const int HandoverMsMax = 2_000;
+
+    private static readonly RetryPolicy HandoverRetries = RetryPolicy.Failover with { FirstPauseMs = 5, EndsByDeadline = true };
 
     private static readonly TimeSpan DescriptionTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2);
@@ -86,7 +89,7 @@ internal sealed class LeaderTable(
     private void Post((Uuid Queue, int Partition) target, Incoming message, LeaderHandler handle)
     {
         // No change of the metadata would announce the death of a node that is fenced already.
-        var isTaken = node.IsLive(message.From) && Open(target.Queue, target.Partition)?.TryPost(message, handle) == true;
+        var isTaken = node.Cluster.IsLive(message.From) && Open(target.Queue, target.Partition)?.TryPost(message, handle) == true;
         if (!isTaken)
             links.Refuse(message);
     }
@@ -105,7 +108,7 @@ internal sealed class LeaderTable(
     /// <param name="sampleOthers">Samples the node's other rates.</param>
     public async Task WatchAsync(Action sampleOthers)
     {
-        var wallClock = new WallClockWatch(node.Time, () => node.Runtime.Clock.DeliveryMs);
+        var wallClock = new WallClockWatch(node.Time, () => node.Clock.DeliveryMs);
         for (var round = 0L; !node.IsStopped; round++)
         {
             await node.PauseAsync(WatchIntervalMs);
@@ -209,16 +212,10 @@ internal sealed class LeaderTable(
             LastSerial = marks.LastSerial,
             Marks = marks.Marks,
         };
-        var endMs = node.MonotonicMs + HandoverMsMax;
-        for (var pauseMs = 5; node.MonotonicMs < endMs && !node.IsStopped; pauseMs = RetryDelays.After(pauseMs))
-        {
-            if (
-                topology.FindQueue(queue.Id) is null
-                || await links.CallAsync<QueueCounts>(queue.LeaderOf(partition, node), handover) is not null
-            )
-                return;
-            await node.PauseAsync(pauseMs);
-        }
+        await node.RetryAsync(HandoverRetries, node.MonotonicMs + HandoverMsMax, async () =>
+            topology.FindQueue(queue.Id) is null
+            || await links.CallAsync<QueueCounts>(queue.LeaderOf(partition, node), handover) is not null
+        );
     }
 
     private IQueueStore? StoreOf(AmqpQueue queue, int partition)

@@ -173,7 +173,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         foreach (var consumer in _turns.Active)
         {
             if (window.Settings.IsHeld)
-                consumer.Room.Resize(0, node.Runtime.Clock.DeliveryMs);
+                consumer.Room.Resize(0, node.Clock.DeliveryMs);
             else
                 TrackRoom(consumer);
         }
@@ -275,7 +275,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         if (!_turns.IsActive(consumer))
             return;
-        consumer.Room.Resize(consumer.FreeSlotCount, node.Runtime.Clock.DeliveryMs);
+        consumer.Room.Resize(consumer.FreeSlotCount, node.Clock.DeliveryMs);
         _roomSinceMs = Math.Min(_roomSinceMs, consumer.Room.SinceMs);
     }
 

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Links;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
@@ -46,6 +47,8 @@ internal sealed class QueueLeader
 
     /// <summary>The longest sleep before an expiry check, because expiry uses the wall clock, which may jump.</summary>
     private const int ExpirySleepMsMax = 30_000;
+
+    private static readonly RetryPolicy DeletionRetries = RetryPolicy.Every(DeletionRetryMs / 10);
 
     private readonly AmqpQueue _queue;
     private readonly int _partition;
@@ -200,10 +203,10 @@ internal sealed class QueueLeader
         var call = new QueueRollCall { Queue = _queue.Id, Partition = _partition };
         List<QueueRollCall?>? responses = null;
         // A former leader that is alive needs the time to hand over its marks.
-        if (!_node.Image.Brokers.Keys.All(_node.IsLive))
+        if (!_node.Image.Brokers.Keys.All(_node.Cluster.IsLive))
             _node.Spawn(async () =>
             {
-                var nodes = _node.Image.Brokers.Keys.Where(_node.IsLive);
+                var nodes = _node.Image.Brokers.Keys.Where(_node.Cluster.IsLive);
                 Volatile.Write(ref responses, await nodes.Select(peer => _links.CallAsync<QueueRollCall>(peer, call)).InOrderAsync());
                 Wake();
             });
@@ -389,7 +392,7 @@ internal sealed class QueueLeader
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
         hasMore |= _consumers.ExpireUnreserved(window);
-        if (!hasMore && window.Expiries?.DueMs <= _node.Runtime.Clock.DeliveryMs)
+        if (!hasMore && window.Expiries?.DueMs <= _node.Clock.DeliveryMs)
             hasMore = SweepExpired(window);
         // A message that a consumer has credit for takes no room.
         _consumers.Reserve(window);
@@ -398,9 +401,7 @@ internal sealed class QueueLeader
     }
 
     private bool SweepExpired(DeliveryWindow window) =>
-        window.Expiries!.Sweep(_node.Runtime.Clock.DeliveryMs, (offset, visit) =>
-            _store.Scan(window, offset, (record, _) => visit(record))
-        );
+        window.Expiries!.Sweep(_node.Clock.DeliveryMs, (offset, visit) => _store.Scan(window, offset, (record, _) => visit(record)));
 
     private async ValueTask RespondAsync()
     {
@@ -535,7 +536,7 @@ internal sealed class QueueLeader
         }
 
         return Math.Min(window.NextExpiryMs, window.Expiries?.DueMs ?? long.MaxValue) is not long.MaxValue and var expiryMs
-            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.Clock.DeliveryMs, ExpirySleepMsMax))
+            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Clock.DeliveryMs, ExpirySleepMsMax))
             : dueMs;
     }
 
@@ -549,14 +550,15 @@ internal sealed class QueueLeader
         if ((isDue ? _lifetime.PlanRemoval() : null) is { } removal)
         {
             // A deletion without a result may still happen, so no consumer may join until it has one.
-            while (IsOpen && await _topology.TryChangeAsync(removal) is null)
-                await _node.PauseAsync(DeletionRetryMs / 10);
+            await _node.RetryAsync(DeletionRetries, RetryPolicy.NoDeadline, () => TryRemoveAsync(removal));
             _lifetime.RetryAfter(DeletionRetryMs);
         }
 
         if (DeleteAtMs <= _node.MonotonicMs)
             _lifetime.RetryAfter(DeletionRetryMs / 10);
     }
+
+    private async Task<bool> TryRemoveAsync(IMessage removal) => !IsOpen || await _topology.TryChangeAsync(removal) is not null;
 
     private void StoreWhenDue()
     {

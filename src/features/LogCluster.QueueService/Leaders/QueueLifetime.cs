@@ -92,7 +92,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
             return true;
         // After an outage of the delay queue, its late messages arrive at once. Their consumers get a full period too.
         OnUsed();
-        _usedMs += Math.Max(0, result.LastDueMs - Node.Runtime.Clock.DeliveryMs ?? 0);
+        _usedMs += Math.Max(0, result.LastDueMs - Node.Clock.DeliveryMs ?? 0);
         return false;
     }
 

@@ -154,7 +154,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     /// <summary>Reads a message's instructions. A past delivery time is dropped, unless earlier messages have waited for it.</summary>
     private DeliveryInstructions InstructionsOf(LinkAddress address, MessageSections message)
     {
-        var wallClockMs = Session.Node.Runtime.Clock.DeliveryMs;
+        var wallClockMs = Session.Node.Clock.DeliveryMs;
         var requested = DeliveryInstructions.Of(message, wallClockMs);
         if ((requested.DuplicateId is not null || _groupedWithIds == address) && !message[PropertyField.GroupId].IsNull)
             (_groupedWithIds, requested) = (address, requested with { FollowsIds = true });

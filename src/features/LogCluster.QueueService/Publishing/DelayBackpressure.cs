@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Links;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Runtime;
 
@@ -13,8 +14,6 @@ namespace LogCluster.QueueService.Publishing;
 /// </summary>
 internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
 {
-    private const int PauseMs = 5;
-
     /// <summary>
     /// The maximum backpressure wait. A stuck exchange slows publishers without blocking them, because their messages are safe in its log.
     /// </summary>
@@ -22,6 +21,8 @@ internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
 
     /// <summary>The bytes written between backlog checks. Disk headroom accounts only for messages that the exchange has read.</summary>
     private const int AllowanceBytes = 16 << 20;
+
+    private static readonly RetryPolicy BacklogPolls = RetryPolicy.Every(5) with { EndsByDeadline = true };
 
     private static int DelayAllowance => Knob.Of(4_096, min: 64);
 
@@ -47,11 +48,11 @@ internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
             return;
         var unreadMax = Math.Min(_writtenCount, DelayAllowance);
         (_writtenCount, _writtenBytes) = (0, 0);
-        for (var endMs = node.MonotonicMs + WaitMsMax; node.MonotonicMs < endMs && !node.IsStopped; await node.PauseAsync(PauseMs))
-        {
-            var backlog = await links.CallAsync<DelayBacklog>(node.LeaderOf(topic, 0), new DelayBacklog { TopicId = topic.Id });
-            if (backlog?.Unread <= unreadMax)
-                return;
-        }
+        await node.RetryAsync(
+            BacklogPolls,
+            node.MonotonicMs + WaitMsMax,
+            () => links.CallAsync<DelayBacklog>(node.Cluster.LeaderOf(topic, 0), new DelayBacklog { TopicId = topic.Id }),
+            isFinal: backlog => backlog?.Unread <= unreadMax
+        );
     }
 }

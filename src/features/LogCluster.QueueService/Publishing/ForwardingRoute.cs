@@ -97,7 +97,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
             return (targets, $"the user who created their route to {closed} no longer has the required permission");
         if (
             Payer is { } sender
-            && new AmqpAccess(node.Authorizer, sender.Caller, sender.Request).FindForbiddenTopic(targets, keys) is { } topic
+            && new AmqpAccess(node.Services.Authorizer, sender.Caller, sender.Request).FindForbiddenTopic(targets, keys) is { } topic
         )
             return ([], $"{sender.Caller.Principal} has no write topic permission for '{Excerpt.Of(topic)}'");
         targets.AddRange(entries.OfType<AmqpQueue>());
@@ -120,7 +120,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         if (SenderOf(stored) is not { } owner)
             return null;
-        var access = AmqpAccess.OfOwner(node.Authorizer, stored, owner.Request);
+        var access = AmqpAccess.OfOwner(node.Services.Authorizer, stored, owner.Request);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);
         foreach (var entry in entries)
             denial ??= access.FindDenial(AclOperation.Write, ProtectionOf(entry));
@@ -134,7 +134,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         if (!queue.StoresTopic || options.OwnDeadLetterQueue is not null || SenderOf(options.PolicyOwner) is not { } owner)
             return null;
-        var access = new AmqpAccess(node.Authorizer, owner.Caller, owner.Request);
+        var access = new AmqpAccess(node.Services.Authorizer, owner.Caller, owner.Request);
         return
             !access.HasTag(AmqpAccess.Administrator)
             && access.TopicPermissionIn(queue.VirtualHost) is { } permission

@@ -1,4 +1,5 @@
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Runtime;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -12,6 +13,8 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
 {
     private const int RetryPauseMs = 50;
     private const int MemoryWaitMsMax = 30_000;
+
+    private static readonly RetryPolicy MemoryPolls = RetryPolicy.Every(RetryPauseMs);
 
     /// <summary>Truncates a batch to the prefix that is entirely accepted or entirely rejected. Returns whether it is accepted.</summary>
     public async ValueTask<bool> AdmitAsync(AmqpQueue queue, List<Publication> batch)
@@ -67,11 +70,10 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
     /// Waits while publish memory exceeds twice its budget, which can happen because each full queue copies rejected messages. The wait
     /// times out, because releasing those copies may depend on this queue.
     /// </summary>
-    private async ValueTask WaitForMemoryAsync()
+    private Task<bool> WaitForMemoryAsync()
     {
-        var (budget, endMs) = (node.Budgets.AmqpPublishes, node.MonotonicMs + MemoryWaitMsMax);
-        while (budget.UsedBytes > 2 * budget.CurrentLimitBytes && node.MonotonicMs < endMs && !node.IsStopped)
-            await node.PauseAsync(RetryPauseMs);
+        var budget = node.Budgets.AmqpPublishes;
+        return node.PollAsync(MemoryPolls, node.MonotonicMs + MemoryWaitMsMax, () => budget.UsedBytes <= 2 * budget.CurrentLimitBytes);
     }
 
     /// <summary>Dead-letters rejected messages. Each nack waits for its dead letter, which applies backpressure to the publisher.</summary>

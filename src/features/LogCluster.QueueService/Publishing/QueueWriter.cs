@@ -5,6 +5,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Links;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -26,6 +27,8 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 
     /// <summary>How long a small batch waits for more messages; see <see cref="Publication.MayLinger"/>.</summary>
     private const int LingerMs = 1;
+
+    private static readonly RetryPolicy WriteRetries = RetryPolicy.Failover with { FirstPauseMs = 5 };
 
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
@@ -135,27 +138,26 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         {
             if (batch != SentAhead && !await guard.AdmitAsync(queue, batch))
                 return 0;
-            for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryDelays.After(pauseMs))
-            {
-                if (await TryWriteAsync(batch) is var (takenCount, reason))
-                {
-                    if (takenCount < batch.Count)
-                        node.Runtime.Logging.Of(LogArea.Groups)
-                            .LogAmqpMessagesRefused(queue.Record.Resource, batch.Count - takenCount, reason);
-                    return takenCount;
-                }
-
-                if (topology.FindQueue(queue.Id) is null || !node.Failpoints.ConfirmsOnlyCommitted)
-                    return batch.Count;
-                await node.PauseAsync(pauseMs);
-            }
+            return await node.RetryAsync(WriteRetries, RetryPolicy.NoDeadline, () => AttemptAsync(batch), static count => count is not null)
+                ?? 0;
         }
         catch (Exception e)
         {
             node.Report(e);
+            return 0;
         }
+    }
 
-        return 0;
+    /// <summary>Returns the number of leading messages that count as accepted, or null if the batch must be retried.</summary>
+    private async Task<int?> AttemptAsync(List<Publication> batch)
+    {
+        if (node.IsStopped)
+            return 0;
+        if (await TryWriteAsync(batch) is not var (takenCount, reason))
+            return topology.FindQueue(queue.Id) is null || !node.Failpoints.ConfirmsOnlyCommitted ? batch.Count : null;
+        if (takenCount < batch.Count)
+            node.LogOf(LogArea.Groups).LogAmqpMessagesRefused(queue.Record.Resource, batch.Count - takenCount, reason);
+        return takenCount;
     }
 }
 
@@ -282,7 +284,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         {
             // The batches that were sent ahead have failed with their predecessor, and are formed again.
             _ahead.Clear();
-            _producerId = await Node.ProducerIds.TryNextAsync();
+            _producerId = await Node.Services.Transactions.ProducerIds.TryNextAsync();
             _sequence = 0;
         }
 

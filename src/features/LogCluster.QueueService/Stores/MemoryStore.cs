@@ -82,7 +82,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     {
         if (_topology.Version != _topologyVersion)
             FollowOptions();
-        _window.Advance(_node.MonotonicMs, _node.Runtime.Clock.DeliveryMs, (0, EndOffset));
+        _window.Advance(_node.MonotonicMs, _node.Clock.DeliveryMs, (0, EndOffset));
         var result = commands(_window);
         Charge();
         return result;
@@ -267,10 +267,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        var facts = ((MessageFormat)_declaration.Format).FactsOf(
-            message.Properties,
-            _node.Runtime.Clock.TimestampOf(_node.Runtime.Clock.DeliveryMs)
-        );
+        var facts = ((MessageFormat)_declaration.Format).FactsOf(message.Properties, _node.Clock.TimestampOf(_node.Clock.DeliveryMs));
         facts = facts with
         {
             BodyBytes = message.Body.Length,

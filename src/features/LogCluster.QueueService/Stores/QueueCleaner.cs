@@ -33,7 +33,6 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     /// <summary>The file system block size, which is the minimum disk space that a file occupies.</summary>
     private const int BlockBytes = 4_096;
 
-    private readonly AsyncSignal _stop = new(node.Time);
     private readonly ConditionalWeakTable<Partition, FinishedCompaction> _compactions = [];
     private Task _running = Task.CompletedTask;
 
@@ -45,15 +44,13 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
 
     public void Start() => _running = node.Runtime.Loops.RunAsync("AMQP queue cleaner", RunAsync);
 
-    public void Stop() => _stop.Close();
-
-    /// <summary>Waits until the cleaner has stopped modifying logs. Call after <see cref="Stop"/>.</summary>
+    /// <summary>Waits until the cleaner has stopped modifying logs. Call it after the module has stopped.</summary>
     public Task WaitUntilStoppedAsync() => _running;
 
     private async Task RunAsync()
     {
         var (pauseMs, trimmedMs) = ((long)IntervalMs, node.MonotonicMs);
-        while (await _stop.DelayAsync(TimeSpan.FromMilliseconds(pauseMs)) != WaitOutcome.Closed)
+        while (await node.PauseAsync(pauseMs))
         {
             var keepMs = node.Config.AmqpKeepMs;
             var isDue = node.MonotonicMs - trimmedMs >= TrimIntervalMs(keepMs);
@@ -117,11 +114,11 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
             return;
         IFinishedRecords finished = new FinishedRecords(summary, queue.Options.Declaration.Format);
         finished = node.Failpoints.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
-        var wallClockMs = node.Runtime.Clock.DeliveryMs;
+        var wallClockMs = node.Clock.DeliveryMs;
         var limits = new FinishedLimits(
             partition.RemovableEndOffset,
             wallClockMs,
-            KeptAfterMs: node.Runtime.Clock.RetentionMs - keepMs,
+            KeptAfterMs: node.Clock.RetentionMs - keepMs,
             () => IsShortOfSpace(partition),
             () => RoomBytesOf(partition)
         )
@@ -162,7 +159,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         var directory = node.Partitions.Directories.Of(partition.Log);
         if (!directory.IsShortOfSpace)
             return false;
-        if (partition.DeleteOldSegments(node.Runtime.Clock.RetentionMs) > 0)
+        if (partition.DeleteOldSegments(node.Clock.RetentionMs) > 0)
             partition.SignalChange();
         partition.Log.Retention.PurgeDeleted(long.MaxValue);
         return directory.IsShortOfSpace;
@@ -176,7 +173,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     }
 
     private bool MayClean(Partition partition) =>
-        !_stop.IsClosed && partition is { IsClosed: false, IsOffline: false, Faults.NeedsRepair: false, Log.Config.Compacts: false };
+        !node.IsStopped && partition is { IsClosed: false, IsOffline: false, Faults.NeedsRepair: false, Log.Config.Compacts: false };
 
     /// <summary>Runs work on one log and handles its I/O errors, so that other logs proceed. The next pass retries.</summary>
     private async Task TryAsync(Partition partition, Func<Task> work)
@@ -190,7 +187,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         {
             // A full disk and a damaged log have reports of their own, and a log that was deleted meanwhile needs nothing.
             if (MayClean(partition) && !(e is IOException fault && DiskFull.Is(fault)))
-                node.Runtime.Logging.Of(LogArea.Storage).LogQueueCleaningFailed(partition.TopicPartition, e.Message);
+                node.LogOf(LogArea.Storage).LogQueueCleaningFailed(partition.TopicPartition, e.Message);
         }
     }
 

@@ -169,7 +169,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         var doneBelow = share.StoredStartOffset;
         if (keepMs < 0 || doneBelow <= Log.LogStartOffset)
             return;
-        var firstKept = Log.Tier.FindEndOfOlder(Math.Max(0, node.Runtime.Clock.RetentionMs - keepMs)) ?? doneBelow;
+        var firstKept = Log.Tier.FindEndOfOlder(Math.Max(0, node.Clock.RetentionMs - keepMs)) ?? doneBelow;
         if (firstKept > Log.LogStartOffset)
             _ = share.Source.DeleteBelow(Math.Min(doneBelow, firstKept));
     }

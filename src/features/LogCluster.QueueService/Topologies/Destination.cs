@@ -185,7 +185,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     public NodeId LeaderOf(int partition, AmqpContext node) =>
         node.Image.NextOffset < record.MetadataOffset || IsLost(node.Image) ? NodeId.None
         : IsInMemory ? new(record.Node)
-        : node.LeaderOf(node.Image.FindTopic(record.TopicId), partition);
+        : node.Cluster.LeaderOf(node.Image.FindTopic(record.TopicId), partition);
 
     /// <summary>Returns whether the queue's node or topic no longer exists. The leader of the topology then deletes it.</summary>
     public bool IsLost(MetadataImage image)

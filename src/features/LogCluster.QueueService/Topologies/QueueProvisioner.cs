@@ -8,6 +8,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Links;
+using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -36,7 +37,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         // In older metadata, the topic and group of a restored queue look like a name collision, after which the queue is deleted.
         if (!await TryCatchUpAsync(queue))
             return null;
-        if (await node.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
+        if (await node.Services.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
             return null;
         await MakeStatesDurableAsync();
         if (
@@ -90,7 +91,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         try
         {
             foreach (var topic in OwnTopics(queue))
-                await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
+                await node.Services.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
         }
         finally
         {
@@ -114,15 +115,12 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// <summary>Waits until this node has the metadata on which the queue's record is based. Returns false after a timeout.</summary>
     private async Task<bool> TryCatchUpAsync(AmqpQueue queue)
     {
-        await node.Metadata.WaitUntilAsync(image => image.NextOffset >= queue.Record.MetadataOffset);
+        await node.Services.Metadata.WaitUntilAsync(image => image.NextOffset >= queue.Record.MetadataOffset);
         return node.Image.NextOffset >= queue.Record.MetadataOffset;
     }
 
-    private Task<ChangeResult?> CallCoordinatorAsync(GroupOperation request)
-    {
-        var coordinator = router.ShardOf(SystemTopic.Offsets, request.GroupId) is { } shard ? router.LeaderOf(shard) : null;
-        return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, request);
-    }
+    private Task<ChangeResult?> CallCoordinatorAsync(GroupOperation request) =>
+        links.CallAsync<ChangeResult>(node.Cluster.CoordinatorOf(SystemTopic.Offsets, request.GroupId), request);
 
     private async Task<ChangeResult?> CheckGroupUnusedAsync(string groupId)
     {
@@ -135,7 +133,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private async Task<ChangeResult?> DeleteGroupAsync(string groupId)
     {
         var fault = await node.Queues.Groups.DeleteOffsetsAsync(groupId, topicIds: null);
-        var error = fault?.Code ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [groupId] })).Results[0].ErrorCode;
+        var error = fault?.Code ?? (await node.Services.Groups.DeleteGroupsAsync(new() { GroupsNames = [groupId] })).Results[0].ErrorCode;
         return Outcome(error, "the group of the queue cannot be deleted");
     }
 
@@ -185,16 +183,18 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
     {
         var sender = CreatorOf(queue);
-        var access = node.Authorizer.AccessOf(sender);
+        var access = node.Services.Authorizer.AccessOf(sender);
         var permission = queue.IsDelayQueue ? new(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
         return (
                 queue.AclName == queue.Record.Topic
-                && !AmqpAccess.OfOwner(node.Authorizer, queue.Record.Creator, sender.Request).Permits(AclOperation.Create, permission)
+                && !AmqpAccess
+                    .OfOwner(node.Services.Authorizer, queue.Record.Creator, sender.Request)
+                    .Permits(AclOperation.Create, permission)
             )
             || access.Allows(AclOperation.Create, Resource.Cluster)
             || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))
-                ? node.Topics.CreateAsync(sender, request)
-            : TrySpend(sender.Caller) ? node.Controller.CreateTopicsAsync(request)
+                ? node.Services.Topics.CreateAsync(sender, request)
+            : TrySpend(sender.Caller) ? node.Services.Controller.CreateTopicsAsync(request)
             : Task.FromResult(new CreateTopicsResponse { Topics = [new() { ErrorCode = ErrorCode.ThrottlingQuotaExceeded }] });
     }
 
@@ -233,7 +233,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// </summary>
     private bool MayAdopt(AmqpQueue queue, TopicImage topic)
     {
-        var access = node.Authorizer.AccessOf(CreatorOf(queue));
+        var access = node.Services.Authorizer.AccessOf(CreatorOf(queue));
         return access.Allows(AclOperation.Read, Resource.Topic(topic.Name))
             && access.Allows(AclOperation.Write, Resource.Topic(topic.Name));
     }
@@ -284,19 +284,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// <summary>Alters the settings of a topic or group. A null value removes its key.</summary>
     private async Task<ErrorCode> ConfigureAsync(ConfigResource resource, IEnumerable<(string Key, string? Value)> settings)
     {
-        const sbyte Set = 0;
-        const sbyte Delete = 1;
-        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = resource.Type, ResourceName = resource.Name };
-        foreach (var (key, value) in settings)
-            change.Configs.Add(
-                new()
-                {
-                    Name = key,
-                    ConfigOperation = value is null ? Delete : Set,
-                    Value = value,
-                }
-            );
-        return (await node.Controller.AlterConfigsAsync(new() { Resources = [change] })).Responses[0].ErrorCode;
+        var changes = settings.Select(setting => new SettingChange(setting.Key, setting.Value));
+        return (await node.Cluster.ConfigureAsync(resource, changes))?.Code ?? ErrorCode.None;
     }
 
     private TopicImage? FindOwnTopic(AmqpQueue queue)

@@ -17,9 +17,9 @@ internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
     {
         var describes =
             resource.Type is ResourceType.Topic or ResourceType.Group && operation is AclOperation.Describe or AclOperation.DescribeConfigs;
-        if (!describes || node.Authorizer.CatalogFor(caller).IsEmpty || FindQueue(resource.Name) is not { } queue)
+        if (!describes || node.Services.Authorizer.CatalogFor(caller).IsEmpty || FindQueue(resource.Name) is not { } queue)
             return false;
-        var access = new AmqpAccess(node.Authorizer, caller, "AMQP");
+        var access = new AmqpAccess(node.Services.Authorizer, caller, "AMQP");
         if (access.Monitors && (access with { HasEveryPermission = true }).Allows(AclOperation.Describe, queue.Protection))
             return true;
         return access.CatalogPermits(AclOperation.Read, queue.Permission)

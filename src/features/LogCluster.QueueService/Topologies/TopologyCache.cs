@@ -47,7 +47,11 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         {
             var (startMs, monotonicMs) = (Volatile.Read(ref _leaseStartMs), node.MonotonicMs);
             return monotonicMs < startMs + TopologyLeases.FencedLeaseMs
-                || (monotonicMs < startMs + TopologyLeases.LeaseMs && !node.Gate.IsInDoubt && startMs > Volatile.Read(ref _fencedMs));
+                || (
+                    monotonicMs < startMs + TopologyLeases.LeaseMs
+                    && !node.Services.Gate.IsInDoubt
+                    && startMs > Volatile.Read(ref _fencedMs)
+                );
         }
     }
 
@@ -190,12 +194,12 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         MessageProperties properties,
         List<AmqpQueue> queues,
         RoutingWork work
-    ) => _state.Routes.Route(exchange.Id, keys, properties, node.Authorizer, queues, work);
+    ) => _state.Routes.Route(exchange.Id, keys, properties, node.Services.Authorizer, queues, work);
 
     /// <summary>Submits a change once, and waits until this cache reflects the result. Returns null if the caller should retry.</summary>
     public async Task<ChangeResult?> TryChangeAsync(IMessage change)
     {
-        var result = await links.CallAsync<ChangeResult>(node.LeaderOf(Topic, 0), change);
+        var result = await links.CallAsync<ChangeResult>(node.Cluster.LeaderOf(Topic, 0), change);
         return result is not null && await _applied.WaitForAsync(result.Offset, CatchUpMax) == WaitOutcome.Reached ? result : null;
     }
 
@@ -223,7 +227,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         {
             var askedMs = node.MonotonicMs;
             var fetch = new TopologyFetch { Offset = offset, MayWait = askedMs < _leaseStartMs + (TopologyLeases.FencedLeaseMs / 2) };
-            if (await links.CallAsync<TopologyBatches>(node.LeaderOf(Topic, 0), fetch) is not { } response)
+            if (await links.CallAsync<TopologyBatches>(node.Cluster.LeaderOf(Topic, 0), fetch) is not { } response)
             {
                 await node.PauseAsync(RetryPauseMs);
                 continue;

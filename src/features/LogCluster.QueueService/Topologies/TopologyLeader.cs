@@ -36,7 +36,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     private volatile TopologyLeases? _leases;
 
     public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
-        : base(SystemTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
+        : base(SystemTopic.AmqpTopology, node.Self, node.Host.Node.Replication, node.Runtime)
     {
         _node = node;
         _provisioner = provisioner;
@@ -49,7 +49,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         set => _shards.PartitionCount = value;
     }
 
-    private ILogger Log => _node.Runtime.Logging.Of(LogArea.Groups);
+    private ILogger Log => _node.LogOf(LogArea.Groups);
 
     public void Lead(int partition, IReplicatedLog log)
     {

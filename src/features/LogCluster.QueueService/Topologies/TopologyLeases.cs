@@ -43,7 +43,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>Each broker's applied offset, the time of its last fetch, and the latest time at which its lease expires.</summary>
     private readonly Dictionary<NodeId, (long Offset, long AskedMs, long EndMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
-        id => (0L, node.MonotonicMs, node.MonotonicMs + OverlapMs(node) + (node.IsLive(id) ? LeaseMs : FencedLeaseMs))
+        id => (0L, node.MonotonicMs, node.MonotonicMs + OverlapMs(node) + (node.Cluster.IsLive(id) ? LeaseMs : FencedLeaseMs))
     );
 
     public long CommittedOffset => partition.HighWatermark.Current;
@@ -52,12 +52,13 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// Whether this leader may grant leases. It requires contact with the controller or all followers; otherwise it may have been replaced.
     /// </summary>
     private bool MayGrant =>
-        partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasLeaderLease);
+        partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Services.Gate.IsInDoubt || partition.HasLeaderLease);
 
     /// <summary>
     /// Returns how long a broker that was just fenced may still act as leader: until its leader lease and its fencing gate have expired.
     /// </summary>
-    private static long OverlapMs(AmqpContext node) => Math.Max(Partition.LeaderLeaseMs, (long)node.Gate.SilenceMax.TotalMilliseconds);
+    private static long OverlapMs(AmqpContext node) =>
+        Math.Max(Partition.LeaderLeaseMs, (long)node.Services.Gate.SilenceMax.TotalMilliseconds);
 
     /// <summary>Returns whether a broker was fenced at its own request, so that it knows about the fencing.</summary>
     private bool HasShutDown(NodeId broker) =>
@@ -66,7 +67,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>Serves a topology fetch and renews the caller's lease. Returns null if this node cannot grant it.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
     {
-        if (!node.IsLive(holder))
+        if (!node.Cluster.IsLive(holder))
             return null;
         if (fetch.Offset > partition.Log.LogEndOffset)
             return MayGrant ? new() { HasDiverged = true } : null;
@@ -94,7 +95,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
             response.NextOffset = slice is null ? committed : read.NextOffset;
         }
 
-        return MayGrant && node.IsLive(holder) ? response : null;
+        return MayGrant && node.Cluster.IsLive(holder) ? response : null;
     }
 
     /// <summary>

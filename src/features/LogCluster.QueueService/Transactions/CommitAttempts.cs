@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
@@ -39,18 +40,17 @@ internal sealed class CommitAttempts(AmqpContext node)
     /// <param name="awaited">Names the resource in the timeout error.</param>
     public async Task<ErrorCode> RetryAsync(object awaited, Func<Task<ErrorCode>> attempt)
     {
-        for (var pauseMs = 2; ; pauseMs = RetryDelays.After(pauseMs))
+        var last = await node.RetryAsync(RetryPolicy.Failover, _endMs, AttemptAsync, static error => !error.IsRetriable());
+        return last.IsRetriable() ? throw Fail($"the commit timed out waiting for {awaited} ({last})") : last;
+
+        async Task<ErrorCode> AttemptAsync()
         {
             if (_failure is { } failure)
                 throw failure;
             var error = await attempt();
-            if (!error.IsRetriable())
-                return error;
-            if (State == CommitState.Deciding)
+            if (error.IsRetriable() && State == CommitState.Deciding)
                 State = CommitState.InDoubt;
-            if (node.IsStopped || node.MonotonicMs >= _endMs)
-                throw Fail($"the commit timed out waiting for {awaited} ({error})");
-            await node.PauseAsync(pauseMs);
+            return error;
         }
     }
 

@@ -108,7 +108,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
             if (producer.Idempotent is (var id, < short.MaxValue - 1 and var epoch))
                 producer.Idempotent = (id, (short)(epoch + 1));
             else
-                producer.Idempotent = await node.ProducerIds.TryNextAsync() is { } fresh ? (fresh, 0) : null;
+                producer.Idempotent = await node.Services.Transactions.ProducerIds.TryNextAsync() is { } fresh ? (fresh, 0) : null;
             return producer.Idempotent is null ? ErrorCode.RequestTimedOut : ErrorCode.None;
         });
         attempts.BeginDecision();
@@ -156,7 +156,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
         var image = node.Image;
         if (image.FindTopic(name.Topic) is not { } topic || !topic.Partitions.TryGetValue(name.Partition, out var partition))
             return ErrorCode.None;
-        if (node.LeaderOf(topic, name.Partition) == NodeId.None)
+        if (node.Cluster.LeaderOf(topic, name.Partition) == NodeId.None)
             return ErrorCode.LeaderNotAvailable;
         return isWritten && partition.InSyncReplicas.Length < new MinInSync(image, node.Config, name.Topic).RequiredOf(partition)
             ? ErrorCode.NotEnoughReplicas
@@ -228,7 +228,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
 
     private CommitProducer? TryBorrow()
     {
-        var brokerEpoch = node.Replication.OwnEpoch;
+        var brokerEpoch = node.Host.Node.Replication.OwnEpoch;
         lock (_idle)
         {
             if (_busyCount == ProducersMax)

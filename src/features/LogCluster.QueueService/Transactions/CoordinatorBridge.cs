@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
@@ -18,10 +19,9 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
     /// <summary>Sends one call to the coordinator of its transactional id. Returns null if there is no response.</summary>
     public static async Task<TransactionResponse?> CallAsync(CoordinatorOperation call, NodeLinks links, AmqpContext node)
     {
-        if (await node.TransactionTopic.FindOrCreateAsync() is not { } topic)
+        if (await node.Services.TransactionTopic.FindOrCreateAsync() is null)
             return null;
-        var shard = KeyPartitioner.PartitionOf(call.TransactionalId, topic.Partitions.Count);
-        return await links.CallAsync<TransactionResponse>(node.LeaderOf(topic, shard), call);
+        return await links.CallAsync<TransactionResponse>(node.Cluster.CoordinatorOf(SystemTopic.Transactions, call.TransactionalId), call);
     }
 
     /// <summary>Registers the handlers that run on the transaction coordinator.</summary>
@@ -50,7 +50,7 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
     /// <summary>Aborts the open transactions of nodes that are fenced or have restarted. Returns false if it must run again.</summary>
     public async Task<bool> AbortAbandonedAsync()
     {
-        var open = await node.Transactions.ListAsync(new() { StateFilters = ["Ongoing"] });
+        var open = await node.Services.Transactions.Coordinator.ListAsync(new() { StateFilters = ["Ongoing"] });
         var abandoned = open.TransactionStates.FindAll(one => CommitProducer.IsAbandoned(one.TransactionalId, node.Image));
         await abandoned.Select(one => InitializeAsync(one.TransactionalId)).InOrderAsync();
         return open.ErrorCode == ErrorCode.None && abandoned.Count == 0;
@@ -59,7 +59,9 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
     private async Task<TransactionResponse> InitializeAsync(string transactionalId)
     {
         var timeoutMs = Math.Min(CommitAttempts.TimeoutMs, node.Config.TransactionMaxTimeoutMs);
-        var next = await node.Transactions.InitProducerAsync(new() { TransactionalId = transactionalId, TransactionTimeoutMs = timeoutMs });
+        var next = await node.Services.Transactions.Coordinator.InitProducerAsync(
+            new() { TransactionalId = transactionalId, TransactionTimeoutMs = timeoutMs }
+        );
         return new()
         {
             Code = (short)next.ErrorCode,
@@ -73,7 +75,8 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
         var producer = new TransactionalProducer(call.TransactionalId, call.Producer.Id, call.Producer.Epoch);
         return new()
         {
-            Code = (short)await node.Transactions.AddPartitionsAsync(producer, call.Partitions, hasOwnEpoch: true, waits: true),
+            Code = (short)
+                await node.Services.Transactions.Coordinator.AddPartitionsAsync(producer, call.Partitions, hasOwnEpoch: true, waits: true),
         };
     }
 
@@ -86,7 +89,7 @@ internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links,
             ProducerEpoch = call.Producer.Epoch,
             Committed = true,
         };
-        var (next, isVisible) = await node.Transactions.EndAsync(request, hasOwnEpoch: true);
+        var (next, isVisible) = await node.Services.Transactions.Coordinator.EndAsync(request, hasOwnEpoch: true);
         return new()
         {
             Code = (short)next.ErrorCode,

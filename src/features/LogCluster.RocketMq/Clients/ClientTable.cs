@@ -43,8 +43,7 @@ internal sealed class ClientTable(RocketMqContext node)
     /// <param name="isRandomOrder">Whether to spread the offers, instead of beginning with this node.</param>
     public async Task<OfferResult?> OfferAsync(IMessage offer, bool isRandomOrder = false)
     {
-        var brokers = node.Image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id);
-        foreach (var broker in brokers.OrderBy(id => id == node.Self && !isRandomOrder ? -1 : node.NextRandom()))
+        foreach (var broker in node.Cluster.LiveBrokers.OrderBy(id => id == node.Self && !isRandomOrder ? -1 : node.NextRandom()))
         {
             if (await node.Links.CallAsync<OfferResult>(broker, offer) is { IsAccepted: true } result)
                 return result;
@@ -55,7 +54,7 @@ internal sealed class ClientTable(RocketMqContext node)
 
     private async Task WatchAsync()
     {
-        while (await node.DelayAsync(1_000))
+        while (await node.PauseAsync(1_000))
         {
             var stallMax = node.Budgets.Deliveries.AwaitedBytes + node.Budgets.Requests.AwaitedBytes > 0 ? ContendedStallMax : StallMax;
             var activeMsMin = node.MonotonicMs - IdleMsMax;

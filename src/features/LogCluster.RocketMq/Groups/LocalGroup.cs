@@ -14,7 +14,7 @@ namespace LogCluster.RocketMq.Groups;
 /// </summary>
 /// <param name="sync">The lock that the group shares with its table.</param>
 /// <param name="onClosed">Removes the group from its table. Called under the lock.</param>
-internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCalls coordinator, Lock sync, Action onClosed)
+internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands coordinator, Lock sync, Action onClosed)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
@@ -133,7 +133,7 @@ internal sealed class LocalGroup(string id, RocketMqContext node, CoordinatorCal
     /// <summary>Reports all earlier changes and commits, and returns the response. Throws <see cref="RemotingException"/>.</summary>
     public async Task<MemberList> FlushAsync(int retryMs = RocketMqContext.RetryMs)
     {
-        var view = await node.RetryAsync(DemandReportAsync, one => one.ErrorCode, retryMs);
+        var view = await node.RetryRequestAsync(DemandReportAsync, one => one.ErrorCode, retryMs);
         RemotingException.ThrowIfFailed(view.ErrorCode, $"use the group {Names.WireGroup(id)}");
         return view;
     }

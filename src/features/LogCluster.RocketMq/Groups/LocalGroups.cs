@@ -4,7 +4,7 @@ using LogCluster.RocketMq.Runtime;
 namespace LogCluster.RocketMq.Groups;
 
 /// <summary>The consumer groups that this node's connections use. Thread-safe.</summary>
-internal sealed class LocalGroups(RocketMqContext node, CoordinatorCalls coordinator)
+internal sealed class LocalGroups(RocketMqContext node, GroupCommands coordinator)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, LocalGroup> _groups = new(StringComparer.Ordinal);

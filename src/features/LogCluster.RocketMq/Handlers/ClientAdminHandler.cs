@@ -13,7 +13,7 @@ internal sealed class ClientAdminHandler(
     RocketMqContext node,
     ClientTable clients,
     LocalGroups groups,
-    CoordinatorCalls coordinator,
+    GroupCommands coordinator,
     LookupHandler lookups
 )
 {

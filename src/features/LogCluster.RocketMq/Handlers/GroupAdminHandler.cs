@@ -10,7 +10,7 @@ using LogCluster.RocketMq.Wire;
 namespace LogCluster.RocketMq.Handlers;
 
 /// <summary>Handles the requests by which tools create, list, inspect, reset and delete consumer groups.</summary>
-internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory topics, QueueReader reader, CoordinatorCalls coordinator)
+internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory topics, QueueReader reader, GroupCommands coordinator)
 {
     /// <summary>The group settings that have only one supported value, with the alternative to changing them.</summary>
     private static readonly (string Name, string Value, string Advice)[] FixedSettings =

@@ -71,7 +71,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
             node.Logger.LogRocketMqLookupIncomplete($"{Resource.Topic(topic)}");
         return new(found.Position > 0 ? ResponseCode.Success : ResponseCode.NotFound)
         {
-            ["indexLastUpdateTimestamp"] = $"{node.Host.Node.Runtime.TimestampMs}",
+            ["indexLastUpdateTimestamp"] = $"{node.Runtime.TimestampMs}",
             ["indexLastUpdatePhyoffset"] = "0",
             Remark = isComplete ? null : "The lookup stopped before it had searched all messages. Specify a shorter time range.",
             Body = found.WrittenSpan.ToArray(),
@@ -118,7 +118,7 @@ internal sealed class LookupHandler(RocketMqContext node, TopicDirectory topics,
         return new(
             queue,
             first.Offset,
-            endMs >= node.Host.Node.Runtime.TimestampMs ? first.EndOffset : (await reader.LocateAsync(request, queue, endMs + 1)).Offset
+            endMs >= node.Runtime.TimestampMs ? first.EndOffset : (await reader.LocateAsync(request, queue, endMs + 1)).Offset
         );
     }
 

@@ -7,7 +7,7 @@ using LogCluster.RocketMq.Wire;
 namespace LogCluster.RocketMq.Handlers;
 
 /// <summary>Handles heartbeats, the member list from which clients allocate queues, and the queue locks of orderly consumers.</summary>
-internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, CoordinatorCalls coordinator)
+internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, GroupCommands coordinator)
 {
     /// <summary>The only member of a paused group. With an empty list, clients would keep their queues.</summary>
     private const string PausedMember = "paused";

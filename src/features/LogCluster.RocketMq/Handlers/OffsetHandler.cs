@@ -14,7 +14,7 @@ internal sealed class OffsetHandler(
     TopicDirectory topics,
     QueueReader reader,
     LocalGroups groups,
-    CoordinatorCalls coordinator
+    GroupCommands coordinator
 )
 {
     /// <summary>The age up to which a new group reads a queue from its first message, regardless of the client's start position.</summary>
@@ -83,6 +83,6 @@ internal sealed class OffsetHandler(
         RocketMqTopics.IsRetry(queue.Topic)
         || (
             await reader.LocateAsync(request, queue, timestampMs: 0) is { StartOffset: 0 } first
-            && (first.TimestampMs < 0 || node.Host.Node.Runtime.Clock.DeliveryMs - first.TimestampMs < YoungQueueMs)
+            && (first.TimestampMs < 0 || node.Clock.DeliveryMs - first.TimestampMs < YoungQueueMs)
         );
 }

@@ -23,7 +23,7 @@ internal sealed class PullHandler(
     TopicDirectory topics,
     QueueReader reader,
     LocalGroups groups,
-    CoordinatorCalls coordinator
+    GroupCommands coordinator
 )
 {
     private const int CommitsFlag = 1;
@@ -114,7 +114,7 @@ internal sealed class PullHandler(
     /// <summary>Waits for one interval, and longer for a missing topic, so that the client does not spin.</summary>
     private async Task WaitUntilReadableAsync(Request request, MessageQueue queue, long deadlineMs)
     {
-        while (node.MonotonicMs < deadlineMs && await node.DelayAsync(PollMs))
+        while (node.MonotonicMs < deadlineMs && await node.PauseAsync(PollMs))
         {
             if (request.Client.IsClosed || node.Image.FindTopic(queue.Topic) is not null)
                 return;

@@ -67,7 +67,7 @@ internal sealed class ReplyHandler(RocketMqContext node, ClientTable clients)
             ["properties"] = header.Properties,
             ["bornHost"] = $"{connection.Remote}",
             ["storeHost"] = $"{connection.Local}",
-            ["storeTimestamp"] = $"{node.Host.Node.Runtime.TimestampMs}",
+            ["storeTimestamp"] = $"{node.Runtime.TimestampMs}",
             Body = request.Command.Body,
         };
         var offer = new OfferReply

@@ -16,7 +16,7 @@ internal sealed class RetryHandler(
     TopicProvisioner provisioner,
     QueueReader reader,
     MessageStore store,
-    CoordinatorCalls coordinator,
+    GroupCommands coordinator,
     LocalGroups groups
 )
 {

@@ -76,7 +76,7 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         var (received, delivered) = node.Metrics.SampleThroughput();
         var table = new JsonObject
         {
-            ["brokerVersionDesc"] = $"LogCluster-{node.Host.Node.Runtime.Version}",
+            ["brokerVersionDesc"] = $"LogCluster-{node.Runtime.Version}",
             ["brokerActive"] = "true",
             ["putTps"] = ThreeWindows(received),
             ["getTotalTps"] = ThreeWindows(delivered),

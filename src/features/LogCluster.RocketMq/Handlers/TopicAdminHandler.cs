@@ -14,7 +14,7 @@ internal sealed class TopicAdminHandler(
     TopicDirectory topics,
     TopicProvisioner provisioner,
     QueueReader reader,
-    CoordinatorCalls coordinator
+    GroupCommands coordinator
 )
 {
     /// <summary>The topic attributes that have no effect on Remoting clients, in RocketMQ too.</summary>

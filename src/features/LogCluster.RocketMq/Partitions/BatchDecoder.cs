@@ -80,7 +80,7 @@ internal sealed class BatchDecoder(RocketMqContext node)
         _cache.Set(key, range, range.MemoryBytes);
         node.Spawn(async () =>
         {
-            await node.DelayAsync(CacheMs);
+            await node.PauseAsync(CacheMs);
             _cache.Remove(key);
         });
     }

@@ -94,11 +94,11 @@ internal sealed class PartitionWriters(RocketMqContext node)
     private async Task<RoutedResult> AppendAsync(Writer writer, List<Send> sends)
     {
         using var batch = new RecordBatchBuilder(sends.Sum(send => send.Bytes) + RecordBatchLayout.HeaderSizeBytes) { ProducerEpoch = 0 };
-        var timestampMs = node.Host.Node.Runtime.TimestampMs;
+        var timestampMs = node.Runtime.TimestampMs;
         foreach (var record in sends.SelectMany(send => send.Records))
             batch.Append(timestampMs, record.Key, record.Value, record.Headers);
         var attempts = 0;
-        var result = await node.RetryAsync(
+        var result = await node.RetryRequestAsync(
             () => TryAppendAsync(writer, batch, isRetry: attempts++ > 0),
             one => one.Error,
             sends.Max(send => send.DeadlineMs) - node.MonotonicMs
@@ -129,7 +129,7 @@ internal sealed class PartitionWriters(RocketMqContext node)
 
     private async Task SweepAsync()
     {
-        while (await node.DelayAsync(IdleMs))
+        while (await node.PauseAsync(IdleMs))
         {
             lock (_writers)
             {

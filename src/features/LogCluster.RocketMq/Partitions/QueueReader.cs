@@ -13,10 +13,12 @@ internal sealed class QueueReader(RocketMqContext node)
     /// <summary>The size of the messages that any request may hold without reserving memory for deliveries.</summary>
     public const int UnreservedBytes = 4 << 10;
 
+    private const int QuotaPollMs = 100;
+
     /// <summary>The size of the largest message whose frame a client accepts.</summary>
     private const int MessageBytesMax = CommandCodec.FrameBytesMax - UnreservedBytes;
 
-    public NodeId LeaderOf(MessageQueue queue) => node.Image.FindTopic(queue.TopicId)?.Partitions[queue.Partition].Leader ?? NodeId.None;
+    public NodeId LeaderOf(MessageQueue queue) => node.Cluster.LeaderOf(node.Image.FindTopic(queue.TopicId), queue.Partition);
 
     /// <summary>
     /// Returns a queue's offset range, and the record at a time or an offset. An offset beyond the end selects the last record.
@@ -33,7 +35,7 @@ internal sealed class QueueReader(RocketMqContext node)
             TimestampMs = timestampMs,
             Offset = offset,
         };
-        var location = await node.RetryAsync(
+        var location = await node.RetryRequestAsync(
             async () =>
                 await node.Links.CallAsync<RecordLocation>(LeaderOf(queue), call) ?? new() { ErrorCode = ErrorCode.LeaderNotAvailable },
             one => one.ErrorCode
@@ -55,7 +57,7 @@ internal sealed class QueueReader(RocketMqContext node)
             queue.Partition,
             request.Client.StoreHost
         );
-        var pulled = await node.RetryAsync(
+        var pulled = await node.RetryRequestAsync(
             async () =>
                 await node.Links.CallAsync<PulledMessages>(LeaderOf(queue), pull) ?? new() { ErrorCode = ErrorCode.LeaderNotAvailable },
             one => one.ErrorCode,
@@ -114,7 +116,7 @@ internal sealed class QueueReader(RocketMqContext node)
     {
         while (node.Services.Quotas.IsOverFetchQuota(request.QuotaClient))
         {
-            if (!await node.DelayAsync(100) || node.MonotonicMs >= deadlineMs || request.Client.IsClosed)
+            if (!await node.PauseAsync(QuotaPollMs) || node.MonotonicMs >= deadlineMs || request.Client.IsClosed)
                 return false;
         }
 

@@ -1,6 +1,7 @@
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Modules;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Wire;
@@ -122,30 +123,12 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
     private async Task AddSourcesAsync(Request request, string name, List<string> sources)
     {
         SpendMutation(request, name);
-        var change = new IncrementalAlterConfigsRequest.AlterableConfig
-        {
-            Name = RocketMqTopics.SourcesKey,
-            ConfigOperation = (sbyte)ConfigOperation.Append,
-            Value = string.Join(',', sources),
-        };
+        var change = new SettingChange(RocketMqTopics.SourcesKey, string.Join(',', sources), ConfigOperation.Append);
         var action = $"add a source topic to {name}";
         try
         {
-            var response = await node.Services.Controller.AlterConfigsAsync(
-                new()
-                {
-                    Resources =
-                    [
-                        new()
-                        {
-                            ResourceType = ConfigResource.TopicType,
-                            ResourceName = name,
-                            Configs = [change],
-                        },
-                    ],
-                }
-            );
-            RemotingException.ThrowIfFailed(response.Responses[0].ErrorCode, action, response.Responses[0].ErrorMessage);
+            if (await node.Cluster.ConfigureAsync(ConfigResource.Topic(name), change) is { } rejection)
+                RemotingException.ThrowIfFailed(rejection.Code, action, rejection.Message);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

@@ -1,50 +1,30 @@
-using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Authorization;
-using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
-using LogCluster.Node.Partitions;
-using LogCluster.Node.Quotas;
-using LogCluster.Node.Runtime;
-using LogCluster.Node.Settings;
+using LogCluster.Node.Modules;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 
 namespace LogCluster.SchemaRegistry.Log;
 
-/// <summary>The node services that the schema registry depends on.</summary>
-/// <param name="Reads">The router for cache fetches, which must not wait behind forwarded calls.</param>
-/// <param name="IsOnlyNode">
-/// Whether no other node is configured. If so, the topic's replication factor is capped at the broker count.
-/// </param>
-public sealed record RegistryContext(
-    NodeConfig Config,
-    LiveConfig Live,
-    NodeRuntime Runtime,
-    MetadataCache Metadata,
-    PartitionTable Partitions,
-    Authorizer Authorizer,
-    ClientQuotas Quotas,
-    TopicService Topics,
-    ControllerClient Controller,
-    GroupCoordinator Groups,
-    FencingGate Gate,
-    LeaderRouter Reads,
-    LeaderRouter Calls,
-    string ClusterId,
-    bool IsOnlyNode
-)
+/// <summary>The runtime of the schema registry. Thread-safe.</summary>
+internal sealed class RegistryContext(ModuleHost host, MemoryBudget memory) : FeatureRuntime(host, "the schema registry")
 {
+    public static TopicPartition Source => new(RegistryCall.Topic, 0);
+
     /// <summary>The pool for registered schemas and their parsed forms. When it is exhausted, new registrations are rejected.</summary>
-    public required MemoryBudget Memory { get; init; }
+    public MemoryBudget Memory => memory;
 
-    public RegistryFailpoints Failpoints { get; init; } = RegistryFailpoints.None;
+    /// <summary>The router for cache fetches, which must not wait behind forwarded calls.</summary>
+    public LeaderRouter Reads { get; } = host.OpenRouter("schema-reads");
 
-    internal static TopicPartition Source => new(RegistryCall.Topic, 0);
+    public LeaderRouter Calls { get; } = host.OpenRouter("schema-calls", RpcCalls.ForwardToRegistry.Timeout);
 
-    internal TopicImage? Topic => Metadata.Current.FindTopic(RegistryCall.Topic);
+    public RegistryFailpoints Failpoints { get; } = host.Node.InjectedOr(RegistryFailpoints.None);
 
-    internal TopicConfigs TopicSettings => new(Live.Current, Metadata.Current.ConfigsOf(ConfigResource.Topic(RegistryCall.Topic)));
+    public TopicImage? Topic => Image.FindTopic(RegistryCall.Topic);
+
+    public TopicConfigs TopicSettings => new(Config, Image.ConfigsOf(ConfigResource.Topic(RegistryCall.Topic)));
 }

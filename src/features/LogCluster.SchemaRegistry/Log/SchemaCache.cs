@@ -12,7 +12,7 @@ namespace LogCluster.SchemaRegistry.Log;
 
 /// <summary>This node's view of <c>_schemas</c>. A caller that needs the latest state refreshes it. Thread-safe.</summary>
 internal sealed partial class SchemaCache(RegistryContext node)
-    : MaterializedView<RegistryState>(RegistryContext.Source, new(node.Partitions, node.Reads), node.Gate, node.Runtime.Time)
+    : MaterializedView<RegistryState>(RegistryContext.Source, new(node.Partitions, node.Reads), node.Services.Gate, node.Time)
 {
     /// <summary>The minimum interval between background refreshes, which make deletions visible to readers of the cached state.</summary>
     private const int RecentMs = 1_000;
@@ -24,7 +24,7 @@ internal sealed partial class SchemaCache(RegistryContext node)
     private (int Count, long FirstOffset) _skipped;
 
     // A partially restored log would reuse ids.
-    protected override Uuid? TopicId => node.Topic is { } topic && !node.Metadata.Current.IsHidden(topic.Name) ? topic.Id : null;
+    protected override Uuid? TopicId => node.Topic is { } topic && !node.Image.IsHidden(topic.Name) ? topic.Id : null;
 
     protected override long TombstoneRetentionMs => node.TopicSettings.DeleteRetentionMs;
 
@@ -47,7 +47,7 @@ internal sealed partial class SchemaCache(RegistryContext node)
     protected override RegistryState Build(long nextOffset)
     {
         if (_skipped.Count > 0)
-            LogSchemaRecordsSkipped(node.Runtime.Logging.Of(LogArea.Node), _skipped.Count, _skipped.FirstOffset);
+            LogSchemaRecordsSkipped(node.LogOf(LogArea.Node), _skipped.Count, _skipped.FirstOffset);
         _skipped = default;
         var state = _builder.Build(nextOffset);
         if (
@@ -56,7 +56,7 @@ internal sealed partial class SchemaCache(RegistryContext node)
             && state.SettingOf(RegistryRecords.Config, "", "compatibilityLevel") is null
             && state.AllVersions.Any(version => version.IsTakenOver)
         )
-            LogSchemaLevelMissing(node.Runtime.Logging.Of(LogArea.Node));
+            LogSchemaLevelMissing(node.LogOf(LogArea.Node));
         _memory.Set(state.SizeBytes);
         Volatile.Write(ref _refreshedMs, MonotonicMs);
         return state;

@@ -40,7 +40,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
         try
         {
             return node.Topic is null
-                && await node.Controller.CreateTopicsAsync(new() { Topics = [PlanTopic()], ValidateOnly = true })
+                && await node.Services.Controller.CreateTopicsAsync(new() { Topics = [PlanTopic()], ValidateOnly = true })
                     is { Topics: [{ ErrorCode: ErrorCode.None or ErrorCode.InvalidReplicationFactor }] };
         }
         catch (Exception e) when (e.IsControllerFault())
@@ -54,7 +54,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
     {
         lock (_lock)
             return _creation =
-                _creation.IsCompleted && node.Topic is null ? node.Topics.TryCreateAsync(PlanTopic(), owner: null) : _creation;
+                _creation.IsCompleted && node.Topic is null ? node.Services.Topics.TryCreateAsync(PlanTopic(), owner: null) : _creation;
     }
 
     /// <summary>Returns whether another registry is using the topic, or null if its group coordinator cannot be queried.</summary>
@@ -65,7 +65,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
             return false;
         return await node.Reads.CallAsync(
             shard,
-            async () => HasMembers(await node.Groups.DescribeGroupsAsync(request, DescribeVersion)),
+            async () => HasMembers(await node.Services.Groups.DescribeGroupsAsync(request, DescribeVersion)),
             async leader =>
             {
                 using var response = await node.Reads.SendAsync(leader, request, DescribeVersion);
@@ -84,10 +84,10 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
     /// </summary>
     public async Task<bool> TryCommitAsync(Func<RegistryState, IReadOnlyList<StateRecord>> decide)
     {
-        var askedAt = node.Runtime.Time.GetTimestamp();
+        var askedAt = node.Time.GetTimestamp();
         using var turn = await _turn.AcquireAsync();
         if (
-            node.Runtime.Time.GetElapsedTime(askedAt) > CommitMax
+            node.Time.GetElapsedTime(askedAt) > CommitMax
             || node.Partitions.Find(RegistryCall.Topic, 0) is not { IsLeader: true } partition
         )
             return false;
@@ -97,7 +97,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
             return false;
         using var batch = new RecordBatchBuilder();
         foreach (var record in decide(state))
-            batch.Append(node.Runtime.Time.WallClockMs(), record.Key, record.Value);
+            batch.Append(node.Time.WallClockMs(), record.Key, record.Value);
         if (batch.IsEmpty)
             return true;
         if (partition.Log.LogEndOffset != endOffset)
@@ -127,7 +127,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
     private CreateTopicsRequest.CreatableTopic PlanTopic()
     {
         var topic = TopicCreator.WithDefaults(RegistryCall.Topic);
-        SystemTopic.Schemas.Complete(topic, node.Config, node.Metadata.Current, node.IsOnlyNode);
+        SystemTopic.Schemas.Complete(topic, node.Host.Node.Config, node.Image, node.Services.Settings.MakesItsOwnCluster);
         return topic;
     }
 }

@@ -6,7 +6,7 @@ namespace LogCluster.Standby.Commands;
 /// <summary>Estimates how much a planned start, failback or resync copies. An offset gap in the source does not count.</summary>
 internal static class CopyEstimate
 {
-    /// <summary>Sets the offsets and bytes to copy in the report's topics. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Sets the offsets and bytes to copy in the report's topics. Throws <see cref="RetryLaterException"/>.</summary>
     /// <param name="plans">The plans of the topics that already exist in this cluster.</param>
     public static async Task AddAsync(StandbyReport report, List<RejoinPlan> plans, IndexedPoint point, SourceClient source)
     {

@@ -9,14 +9,14 @@ namespace LogCluster.Standby.Commands;
 
 /// <summary>
 /// Previews or executes one <c>logctl standby</c> command. A command only checks and records the operator's decision; the coordinator's
-/// loop carries it out. A rejected command throws <see cref="InvalidDataException"/>.
+/// loop carries it out. A rejected command throws <see cref="PermanentFailureException"/>.
 /// </summary>
 internal sealed class OperatorCommand(StandbyContext node, StandbyState state, PointStore store, StandbyRequest request)
 {
     public async Task<StandbyReport> RunAsync()
     {
         if ((node.Image.FindObstacle(ReleaseLevel.V012) ?? node.Image.FindKafkaBroker()) is { } obstacle)
-            throw new InvalidDataException(obstacle);
+            throw new PermanentFailureException(obstacle);
         return (request.Command, state.Role) switch
         {
             // A retry, or a second command for the same promotion, only waits for it.
@@ -34,19 +34,19 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             (StandbyCommand.Fence or StandbyCommand.Unfence, StandbyRole.None or StandbyRole.Fenced) => await FenceAsync(),
             (StandbyCommand.Stop, StandbyRole.Following or StandbyRole.Cancelling) => await StopAsync(),
             (StandbyCommand.Stop, StandbyRole.Promoting) when request.Force => await StopAsync(),
-            (_, StandbyRole.None or StandbyRole.Fenced) => throw new InvalidDataException("this cluster is not a standby"),
-            (_, StandbyRole.Following) => throw new InvalidDataException("this cluster is a standby, which already rejects writes"),
-            _ => throw new InvalidDataException("a switchover or failover is in progress; see logctl standby status"),
+            (_, StandbyRole.None or StandbyRole.Fenced) => throw new PermanentFailureException("this cluster is not a standby"),
+            (_, StandbyRole.Following) => throw new PermanentFailureException("this cluster is a standby, which already rejects writes"),
+            _ => throw new PermanentFailureException("a switchover or failover is in progress; see logctl standby status"),
         };
     }
 
     private async Task<StandbyReport> SwitchOverAsync()
     {
         if (state.IsKafka && !request.ProducersStopped)
-            throw new InvalidDataException("Apache Kafka cannot be fenced; stop all producers, and add --producers-stopped");
-        var (report, assessment) = await new Readiness(node, state, store).CheckAsync();
+            throw new PermanentFailureException("Apache Kafka cannot be fenced; stop all producers, and add --producers-stopped");
+        var (report, assessment) = await new ReadinessCheck(node, state, store).CheckAsync();
         if (report.Problems.Concat(Promotion.Explain(assessment.Problems)).FirstOrDefault() is { } problem)
-            throw new InvalidDataException($"the standby is not ready. {problem} See logctl standby status");
+            throw new PermanentFailureException($"the standby is not ready. {problem} See logctl standby status");
         using var client = new SourceClient(node, state);
         await client.DescribeAsync(topics: []);
         var next = node.NextOf(state, StandbyRole.Switching);
@@ -57,16 +57,16 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
     private async Task<StandbyReport> FailOverAsync()
     {
         if (request.OffsetGap is < 0 or > OffsetGaps.Default)
-            throw new InvalidDataException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
+            throw new PermanentFailureException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
         using var client = new SourceClient(node, state);
         var isSourceWritable = await new SourceCluster(node, client).IsWritableAsync();
         if (isSourceWritable && !request.Force)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "the source still responds, so both clusters would accept writes; use logctl standby switchover, or add --force"
             );
-        var (report, assessment) = await new Readiness(node, state, store).CheckAsync();
+        var (report, assessment) = await new ReadinessCheck(node, state, store).CheckAsync();
         if (!request.Force && assessment.Stored is null)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "the standby has no sync point; to show its topics without offsets, queues and users, add --force"
             );
         // Only the fetchers may know of a blocked topic yet, and the promotion stops them.
@@ -87,7 +87,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         var (assessment, report) = (await Assessment.TakeAsync(node, state, store), new StandbyReport { State = state });
         var topics = request.Topics.Distinct(StringComparer.Ordinal).Select(Find).ToList();
         if (!request.Force && topics.Find(topic => topic.Status is not (CopyStatus.Blocked or CopyStatus.Deleted)) is { } healthy)
-            throw new InvalidDataException($"{healthy.Name} is not blocked; to copy it again nevertheless, add --force");
+            throw new PermanentFailureException($"{healthy.Name} is not blocked; to copy it again nevertheless, add --force");
         using var client = new SourceClient(node, state);
         var point = new IndexedPoint(await new SourceCluster(node, client).TakePointAsync(new(), previous: null));
         var plans = new List<RejoinPlan>();
@@ -116,7 +116,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
 
         AssessedTopic Find(string name) =>
             assessment.Topics.Find(topic => topic.Name == name)
-            ?? throw new InvalidDataException($"the standby has no topic {Excerpt.Of(name)}");
+            ?? throw new PermanentFailureException($"the standby has no topic {Excerpt.Of(name)}");
     }
 
     private Task<StandbyReport> FenceAsync()

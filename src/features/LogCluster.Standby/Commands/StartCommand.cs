@@ -10,7 +10,7 @@ namespace LogCluster.Standby.Commands;
 
 /// <summary>
 /// Starts a standby or a failback, or changes the options of a running standby. It first takes a sync point and plans everything, so a
-/// mistake throws <see cref="InvalidDataException"/> and changes nothing. An instance serves one request.
+/// mistake throws <see cref="PermanentFailureException"/> and changes nothing. An instance serves one request.
 /// </summary>
 internal sealed class StartCommand(StandbyContext node, StandbyState state, StandbyRequest request)
 {
@@ -64,11 +64,11 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             return _report;
 
         if (firstProducerId is { } first && node.Failpoints.SkipsProducerIds)
-            await node.Backup.LiveBrokers.ForEachAsync(1, broker =>
+            await node.Cluster.LiveBrokers.ForEachAsync(1, broker =>
                 node.Steps.SendAsync(broker, RpcCalls.SkipProducerIds, new() { FirstIdMin = first })
             );
         if (await node.PointsTopic.FindOrCreateAsync() is null)
-            throw new IOException(
+            throw new RetryLaterException(
                 $"{SystemTopic.SyncPoints.Name} cannot be created; it requires {SystemTopic.SyncPoints.ReplicationKey} live brokers"
             );
         await node.AlterAsync(
@@ -98,19 +98,19 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         );
         // Otherwise an administrator could have the stored password sent to any address.
         if (request.Source != state.Source && _config is null && stored.Properties is not [])
-            throw new InvalidDataException("a new source address requires --source-config");
+            throw new PermanentFailureException("a new source address requires --source-config");
         (Next.Source, Next.Include, Next.Exclude) = (request.Source, request.Include ?? state.Include, request.Exclude ?? state.Exclude);
         Next.Brokers = request.Source == state.Source ? state.Brokers : [];
         Next.BytesPerSecond = request.BytesPerSecond < 0 ? state.BytesPerSecond : request.BytesPerSecond;
         Next.LagMs = request.LagMs < 0 ? state.LagMs : request.LagMs;
         if (Next.LagMs is < LagMsMin or > TimeSpan.MillisecondsPerDay || Next.BytesPerSecond < BytesPerSecondMin)
-            throw new InvalidDataException("--lag must be between 5s and 1d, and --throttle at least 1KB");
+            throw new PermanentFailureException("--lag must be between 5s and 1d, and --throttle at least 1KB");
         if (!state.IsFollowing())
-            (Next.Generation, Next.Promotion) = (node.Backup.NewId(), null);
+            (Next.Generation, Next.Promotion) = (node.NewId(), null);
         if (VersionPrefix.Encode(Next).Length > OptionsBytesMax)
-            throw new InvalidDataException($"the addresses and patterns exceed {OptionsBytesMax} bytes; use wildcards");
+            throw new PermanentFailureException($"the addresses and patterns exceed {OptionsBytesMax} bytes; use wildcards");
         if (_config is not null && StandbyKeys.Encode(_config).Length > short.MaxValue)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "the client properties exceed 24 KB; use a trust store with only the source's CA, or none for a public CA"
             );
     }
@@ -121,16 +121,16 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         {
             (Next.SourceClusterId, Next.IsKafka) = await source.IdentifyAsync();
         }
-        catch (IOException e)
+        catch (Exception e) when (e.IsTransient())
         {
-            throw new InvalidDataException(
-                $"broker {node.Backup.Self} cannot use {request.Source}: {e.Message.TrimEnd('.')}; check the address and --source-config",
+            throw new PermanentFailureException(
+                $"broker {node.Self} cannot use {request.Source}: {e.Message.TrimEnd('.')}; check the address and --source-config",
                 e
             );
         }
 
         if (Next.SourceClusterId == node.Services.ClusterId)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"{request.Source} has the id of this cluster; a standby must be another cluster, with its own cluster id"
             );
         var isWhole = Next is { IsKafka: false, Include: [], Exclude: [] };
@@ -145,23 +145,25 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         if (conflicts.Count < adopted.Count)
             conflicts.RemoveAll(topic => node.IsOfQueue(topic.Name));
         if (conflicts.Count > 0)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "these topics exist in this cluster, but share no history with the source: "
                     + $"{Excerpt.OfNames(conflicts.ConvertAll(topic => topic.Name))}; delete them or their queues, or use --exclude"
             );
         foreach (var topic in point.Topics.Where(topic => image.FindTopic(topic.Name) is null))
         {
             if (topic.Problem.Length > 0 && !request.Force)
-                throw new IOException($"{topic.Name} cannot be copied, because {topic.Problem}; fix that, or use --exclude or --force");
-            var settings = point.SettingsOf(topic, image, node.Backup.Config).Select(one => KeyValuePair.Create(one.Name, one.Value));
-            if (TopicConfigs.Validate(node.Backup.Config, settings) is { } fault)
-                throw new InvalidDataException($"the settings of {topic.Name} are invalid in this cluster: {fault}");
+                throw new RetryLaterException(
+                    $"{topic.Name} cannot be copied, because {topic.Problem}; fix that, or use --exclude or --force"
+                );
+            var settings = point.SettingsOf(topic, image, node.Config).Select(one => KeyValuePair.Create(one.Name, one.Value));
+            if (TopicConfigs.Validate(node.Config, settings) is { } fault)
+                throw new PermanentFailureException($"the settings of {topic.Name} are invalid in this cluster: {fault}");
         }
 
         var tiered = point.Topics.FindAll(topic =>
             TopicConfigs.TurnsTieringOn(point.Selection.Settings[ConfigResource.Topic(topic.Name)].Select(one => (one.Name, one.Value)))
         );
-        if (tiered.Count > 0 && !BucketSettings.IsServed(node.Backup.Config))
+        if (tiered.Count > 0 && !BucketSettings.IsServed(node.Config))
             _report.Notes.Add(
                 "This cluster has no tiered storage, "
                     + $"so all of {Excerpt.OfNames(tiered.ConvertAll(topic => topic.Name))} must fit on its disks."
@@ -185,7 +187,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         );
         if (newer is [] || request.Force || (state is { Promotion.MayBeDrill: true } && await source.IsWritableAsync()))
             return;
-        throw new InvalidDataException(
+        throw new PermanentFailureException(
             $"this cluster was promoted, so it seems to be the primary for {Excerpt.OfNames(newer.ConvertAll(topic => topic.Name))}; "
                 + "run the command in the other cluster, or add --force to discard the newer records"
         );
@@ -195,7 +197,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     {
         var checks = new SetupChecks(node, Next, point);
         if (!request.Force && checks.FindProblems().FirstOrDefault() is { } problem)
-            throw new InvalidDataException($"the standby would not become ready. {problem.TrimEnd('.')}");
+            throw new PermanentFailureException($"the standby would not become ready. {problem.TrimEnd('.')}");
         _report.Notes.AddRange([.. checks.FindProblems(), .. checks.FindNotes()]);
     }
 
@@ -230,7 +232,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         if ((isFailback ? Math.Abs(distance) : distance) >= ProducerIdDistance / 2)
             return null;
         var brokers = await node
-            .Backup.LiveBrokers.Select(broker => node.Steps.SendAsync(broker, RpcCalls.DescribeStandbyLogs, new()))
+            .Cluster.LiveBrokers.Select(broker => node.Steps.SendAsync(broker, RpcCalls.DescribeStandbyLogs, new()))
             .InOrderAsync();
         if (brokers.Exists(broker => broker.HasProducers))
         {
@@ -239,12 +241,12 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             _report.Notes.Add(
                 request.Force
                     ? $"Warning: this cluster has assigned producer ids; {Remedy}."
-                    : throw new InvalidDataException(
+                    : throw new PermanentFailureException(
                         $"this cluster has assigned producer ids that the source may use too; add --force, then {Remedy}"
                     )
             );
         }
 
-        return sourceId + ProducerIdDistance + (node.Backup.NextRandom(10_000) * (ProducerIdDistance / 100_000));
+        return sourceId + ProducerIdDistance + (node.NextRandom(10_000) * (ProducerIdDistance / 100_000));
     }
 }

@@ -53,7 +53,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
             var image = node.Image;
             if (ReferenceEquals(image.Topics, seen.Topics) && ReferenceEquals(image.Configs, seen.Configs) && node.MonotonicMs < retryAtMs)
                 continue;
-            var led = node.Backup.Partitions.All.Where(one => one is { IsLeader: true, Settings.Standby: StandbyMode.Copying }).ToList();
+            var led = node.Partitions.All.Where(one => one is { IsLeader: true, Settings.Standby: StandbyMode.Copying }).ToList();
             if (led.Count != _logs.Count || led.Exists(IsWaiting))
                 await AssignAsync(source, led, stop);
             (seen, retryAtMs) = (image, node.MonotonicMs + RetryMs);
@@ -97,7 +97,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
         foreach (var added in byLeader.Where(leader => !_fetchers.ContainsKey(leader.Key)))
         {
             _fetchers[added.Key] = new(node, source, added.Key, _pacer, stop) { Logs = [.. added] };
-            _ = node.Backup.Runtime.Loops.RunAsync("standby fetcher", _fetchers[added.Key].RunAsync);
+            _ = node.Runtime.Loops.RunAsync("standby fetcher", _fetchers[added.Key].RunAsync);
         }
     }
 
@@ -113,7 +113,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
                 : "a source partition has no leader";
             return source.PartitionsIn(metadata);
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
             _problem = e.Message.TrimEnd('.');
             return [];

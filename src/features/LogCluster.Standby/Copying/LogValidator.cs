@@ -40,10 +40,10 @@ internal sealed class LogValidator(StandbyContext node, SourceClient source, Pee
                         (start.Problem ?? epochEnd.Problem ?? FindObstacle(log, epochEnd, current.GetValueOrDefault(log.Source.Id))) is
                         { } problem
                     )
-                        throw new IOException(problem);
+                        throw new RetryLaterException(problem);
                     await ValidateAsync(log, end, start.Offset, epochEnd);
                 }
-                catch (Exception e) when (BackupContext.IsExpected(e))
+                catch (Exception e) when (e.IsExpected())
                 {
                     log.Fail(e.Message, node.MonotonicMs);
                 }
@@ -70,7 +70,7 @@ internal sealed class LogValidator(StandbyContext node, SourceClient source, Pee
             response.Body.Responses is not [{ Partitions: [var answer] }]
             || (response.Body.ThrottleTimeMs > 0 && answer.Records.Length <= 0)
         )
-            throw new IOException("the source throttles the standby");
+            throw new RetryLaterException("the source throttles the standby");
         SourceClient.Check(answer.ErrorCode, "READ on the topic");
         var hasBatch = RecordBatchHeader.TryRead(answer.Records.Memory.Span, out var header) == BatchReadStatus.Complete;
         return (hasBatch ? header : null, answer.HighWatermark);

@@ -52,7 +52,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             {
                 return;
             }
-            catch (Exception e) when (BackupContext.IsExpected(e))
+            catch (Exception e) when (e.IsExpected())
             {
                 _session.OnLost();
                 logs.ForEach(log => log.Fail(e.Message, node.MonotonicMs));
@@ -143,8 +143,8 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             SourceClient.Check(answer.ErrorCode, "READ on the topic");
             var (partition, offset) = (log.Partition, log.Progress.NextOffset);
             var (batches, nextOffset) = SelectBatches(log, answer.Records.Memory);
-            if (!batches.IsEmpty && node.Backup.Partitions.Directories.Of(partition.Log).LacksHeadroom(batches.Length))
-                throw new IOException($"the disk of broker {node.Backup.Self} is nearly full");
+            if (!batches.IsEmpty && node.Partitions.Directories.Of(partition.Log).LacksHeadroom(batches.Length))
+                throw new RetryLaterException($"the disk of broker {node.Self} is nearly full");
             var fetched = new FetchedPartition(offset, batches, answer.HighWatermark, answer.LogStartOffset, Diverging: null)
             {
                 Mark = MarkFor(log, CompactionMark.FromWire(answer.MarkEndOffset, answer.MarkId)),
@@ -159,14 +159,14 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             }
 
             if (partition.Log.LogEndOffset < nextOffset)
-                throw new IOException(
+                throw new RetryLaterException(
                     $"the source has a corrupt batch at offset {partition.Log.LogEndOffset} of partition {answer.PartitionIndex}"
                 );
             log.AwaitedOffset = offset;
             if ((nextOffset, answer.HighWatermark) != (offset, log.Progress.SourceEndOffset))
                 log.OnCopied(nextOffset, answer.HighWatermark);
         }
-        catch (Exception e) when (BackupContext.IsExpected(e))
+        catch (Exception e) when (e.IsExpected())
         {
             log.Fail(e.Message, node.MonotonicMs);
         }
@@ -184,7 +184,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             (length, nextOffset) = (length + batch.SizeBytes, batch.Header.NextOffset);
         return length > 0 || status == BatchReadStatus.Incomplete
             ? (records[..length], nextOffset)
-            : throw new IOException(
+            : throw new RetryLaterException(
                 $"the batch at offset {nextOffset} of source partition {log.Source.Id.Partition} is corrupt, "
                     + "or has a format before Kafka 0.11"
             );

@@ -5,7 +5,7 @@ namespace LogCluster.Standby.Following;
 
 /// <summary>
 /// The coordinator's access to the stored sync point. It caches the point while this process owns the standby epoch. Throws
-/// <see cref="IOException"/>. Thread-safe.
+/// <see cref="RetryLaterException"/>. Thread-safe.
 /// </summary>
 internal sealed class PointStore(StandbyContext node)
 {
@@ -16,8 +16,8 @@ internal sealed class PointStore(StandbyContext node)
     private volatile Tuple<long, long>? _taken;
 
     private NodeId Leader =>
-        StepSender.LeaderOf(
-            node.Image.FindTopic(SystemTopic.SyncPoints.Name) ?? throw new IOException($"{SystemTopic.SyncPoints.Name} is missing"),
+        node.Steps.LeaderOf(
+            node.Image.FindTopic(SystemTopic.SyncPoints.Name) ?? throw new RetryLaterException($"{SystemTopic.SyncPoints.Name} is missing"),
             0
         );
 

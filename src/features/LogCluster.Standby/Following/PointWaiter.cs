@@ -1,3 +1,4 @@
+using LogCluster.Node.Runtime;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Steps;
 
@@ -16,6 +17,8 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
     private const int StallMsMin = 10_000;
 
     private const string Outdated = "the source has changed its log since the sync point";
+
+    private static readonly RetryPolicy CopyPolls = new(FirstPauseMs: 25, DoubledPauseMsMax: 400);
 
     private readonly MetadataImage _image = node.Image;
     private readonly LeaderCalls _leaders = new(node, state);
@@ -38,8 +41,11 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
                     LeaderCalls.LogsOf(_image.Topics[topic.Name], index => LeaderCalls.FinalOffsetOf(topic.Partitions[index]))
                 ),
         ]);
-        var (startMs, progress, backoff) = (node.MonotonicMs, (Offsets: -1L, AtMs: node.MonotonicMs), Backoff.FromMs(25, 400));
-        for (var pollCount = 1; ; await node.PauseAsync(backoff.DelayMsAfter(pollCount++), stop))
+        var startMs = node.MonotonicMs;
+        var progress = (Offsets: -1L, AtMs: startMs);
+        await node.RetryAsync(CopyPolls, RetryPolicy.NoDeadline, PollAsync, stop);
+
+        async Task<bool> PollAsync()
         {
             var asked = waiting.SelectMany(LogsOf).ToList();
             var logs = await _leaders.DescribeAsync(asked);
@@ -54,8 +60,7 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
                     .ForEach(topic =>
                         topic.Problem = state.IsKafka ? "its copy is stalled, or has an open transaction" : "its copy is stalled"
                     );
-            if (waiting.Count == 0 || (node.MonotonicMs - startMs > GraceMs && waiting.TrueForAll(topic => topic.Problem.Length > 0)))
-                return;
+            return waiting.Count == 0 || (node.MonotonicMs - startMs > GraceMs && waiting.TrueForAll(topic => topic.Problem.Length > 0));
         }
     }
 

@@ -8,7 +8,7 @@ namespace LogCluster.Standby.Following;
 
 /// <summary>
 /// Plans how an existing topic follows the source again, in a failback or a resync. It finds the history that both logs share by stepping
-/// back through their leader epochs (KIP-279). It changes nothing, and throws <see cref="IOException"/>.
+/// back through their leader epochs (KIP-279). It changes nothing, and throws <see cref="RetryLaterException"/>.
 /// </summary>
 internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, IndexedPoint point)
 {
@@ -23,20 +23,20 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         if (point.Find(topic.Name) is not { } saved || !AreRelated(topic, saved, node.Image))
             return new(topic, logs, common, "the source lacks it") { SavesRecords = node.IsOfQueue(topic.Name) };
         if (saved.Problem.Length > 0)
-            throw new IOException(saved.Problem);
+            throw new RetryLaterException(saved.Problem);
         var leaders = source.PartitionsIn(await source.DescribeAsync([topic.Name]));
         var shared = logs.Zip(saved.Partitions, (log, range) =>
                 new LogPair(
                     log,
                     range,
                     leaders.GetValueOrDefault(new(saved.Id, range.Index))
-                        ?? throw new IOException($"a source partition of {topic.Name} has no leader")
+                        ?? throw new RetryLaterException($"a source partition of {topic.Name} has no leader")
                 )
             )
             .ToList();
         await FindCommonOffsetsAsync(shared);
         if (!source.PartitionsIn(await source.DescribeAsync([topic.Name])).ContainsKey(new(saved.Id, 0)))
-            throw new IOException($"the source has just changed {topic.Name}");
+            throw new RetryLaterException($"the source has just changed {topic.Name}");
         var isTrimmed = node.IsOfQueue(topic.Name) || node.Image.IsExchange(topic.Name);
         shared.ForEach(pair => common[pair.Log.Partition] = pair.CommonOffset);
         var obstacle =
@@ -63,9 +63,9 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
             foreach (var (pair, end, start) in results)
             {
                 if ((end.Problem ?? start.Problem) is { } problem)
-                    throw new IOException(problem);
+                    throw new RetryLaterException(problem);
                 if (end.Offset < 0 || end.Epoch > pair.LastEpoch)
-                    throw new IOException($"the source does not know the leader epochs of {pair.Source.Name}");
+                    throw new RetryLaterException($"the source does not know the leader epochs of {pair.Source.Name}");
                 var ownEnd = pair.Log.Epochs.Find(one => one.Epoch > end.Epoch)?.StartOffset ?? long.MaxValue;
                 pair.CommonOffset = Math.Min(pair.CommonOffset, Math.Min(end.Offset, ownEnd));
                 // The source deletes epochs with their records. Nothing then proves that it ever had the local ones.
@@ -86,14 +86,14 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         const string Reason = "it lacks old records that the source still has";
         if (pairs.FindAll(pair => pair.Log.StartOffset > pair.Saved.StartOffset) is not [_, ..] shorter)
             return null;
-        var settings = point.SettingsOf(saved, node.Image, node.Backup.Config).Select(one => KeyValuePair.Create(one.Name, one.Value!));
-        var config = new TopicConfigs(node.Backup.Config, TopicConfigs.NoOverrides.AddRange(settings));
+        var settings = point.SettingsOf(saved, node.Image, node.Config).Select(one => KeyValuePair.Create(one.Name, one.Value!));
+        var config = new TopicConfigs(node.Config, TopicConfigs.NoOverrides.AddRange(settings));
         if (!config.HasPolicy("delete") || config.RetentionMs < 0)
             return Reason;
         var oldestMs = Math.Max(0, node.Time.WallClockMs() - config.RetentionMs);
         var retained = await source.FindOffsetsAsync(shorter.ConvertAll(pair => (pair.Source, oldestMs)));
         if (retained.Find(one => one.Problem is not null) is { } failed)
-            throw new IOException(failed.Problem);
+            throw new RetryLaterException(failed.Problem);
         return shorter.Zip(retained).Any(one => one.Second.Offset >= 0 && one.Second.Offset < one.First.Log.StartOffset) ? Reason : null;
     }
 

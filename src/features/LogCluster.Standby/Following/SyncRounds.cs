@@ -60,7 +60,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
 
         // Only the stored point then has the queues, users and offsets that belong to the blocked topics.
         if (point.HasLostMetadataSince(before.Stored) && node.SelectedBy(State).Exists(topic => BlockOf(topic.Name) is not null))
-            throw new InvalidDataException("the source has returned to older metadata; fail over, or resync the blocked topics");
+            throw new PermanentFailureException("the source has returned to older metadata; fail over, or resync the blocked topics");
         var behind = point.Topics.FindAll(topic => topic.TimeMs != timeMs);
         Invariant.Check(behind.TrueForAll(topic => topic.Problem.Length > 0));
         _failingSinceMs = behind.ToDictionary(
@@ -88,12 +88,12 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     private async Task CreateInternalTopicsAsync(IndexedPoint point)
     {
         var hasQueues = point.Sync.Point.Shares.Count > 0;
-        if ((hasQueues || point.Sync.Point.Positions.Count > 0) && await node.Backup.OffsetsTopic.FindOrCreateAsync() is null)
-            throw new IOException($"{SystemTopic.Offsets.Name} cannot be created");
-        if (hasQueues && await node.Backup.ShareStateTopic.FindOrCreateAsync() is null)
-            throw new IOException($"{SystemTopic.ShareState.Name} cannot be created");
+        if ((hasQueues || point.Sync.Point.Positions.Count > 0) && await node.Services.OffsetsTopic.FindOrCreateAsync() is null)
+            throw new RetryLaterException($"{SystemTopic.Offsets.Name} cannot be created");
+        if (hasQueues && await node.ShareStateTopic.FindOrCreateAsync() is null)
+            throw new RetryLaterException($"{SystemTopic.ShareState.Name} cannot be created");
         if (point.Selection.Queues.Count > 0)
-            await Definitions.OpenTopologyAsync(node.Backup);
+            await Definitions.OpenTopologyAsync(node);
     }
 
     /// <summary>Returns the point to store. Topics that are behind or deleted keep their previous entries and offsets.</summary>
@@ -128,7 +128,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     private bool IsExpired(string topic, MetadataImage image) =>
         TopicCopy.CurrentOf(topic, image) is { Phase: CopyPhase.Deleted } copy
         && long.TryParse(copy.Detail, CultureInfo.InvariantCulture, out var deletedMs)
-        && (node.IsOfQueue(topic) || node.Backup.Runtime.Clock.RetentionMs - deletedMs > DeletedCopyMs);
+        && (node.IsOfQueue(topic) || node.Clock.RetentionMs - deletedMs > DeletedCopyMs);
 
     private async Task StoreAsync(IndexedPoint point, long monotonicMs)
     {

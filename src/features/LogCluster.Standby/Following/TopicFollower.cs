@@ -14,7 +14,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
     private StandbyState State => source.State;
 
     /// <summary>
-    /// Follows all topics. Throws <see cref="InvalidDataException"/>, and changes nothing, if the source was reinstalled.
+    /// Follows all topics. Throws <see cref="PermanentFailureException"/>, and changes nothing, if the source was reinstalled.
     /// </summary>
     public async Task RunAsync(IndexedPoint? stored)
     {
@@ -26,7 +26,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
             .ToList();
         var present = point.Topics.Select(topic => topic.Id).Concat(point.Sync.InternalTopicIds).ToHashSet();
         if (known.Count > 0 && !present.Overlaps(known.Concat(stored?.Sync.InternalTopicIds ?? [])))
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "the source has none of the copied topics, so it may have lost its data; "
                     + "run logctl standby failover, resync --force or stop"
             );
@@ -46,7 +46,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
                 {
                     await FollowAsync(topic);
                 }
-                catch (Exception e) when (BackupContext.IsExpected(e))
+                catch (Exception e) when (e.IsExpected())
                 {
                     topic.Problem = e.Message.TrimEnd('.');
                 }
@@ -136,16 +136,18 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
     {
         var current = image.FindTopic(saved.Name)?.Partitions.Values.Select(partition => partition.LeaderEpoch.Value).ToList() ?? [];
         if (current.Count > saved.Partitions.Count)
-            throw new IOException("the source has fewer partitions than the copy; if this lasts, run logctl standby resync --force");
+            throw new RetryLaterException(
+                "the source has fewer partitions than the copy; if this lasts, run logctl standby resync --force"
+            );
         var epochs = saved.Partitions.ConvertAll(one =>
             LeaderEpochJump.For(one.Index < current.Count ? current[one.Index] : -1, one.LeaderEpoch, node.Failpoints.EpochJump)
         );
-        var settings = point.SettingsOf(saved, image, node.Backup.Config);
+        var settings = point.SettingsOf(saved, image, node.Config);
         if (epochs.SequenceEqual(current) && RestoredRecords.ChangesTo(settings, ConfigResource.Topic(saved.Name), image) is [])
             return Task.CompletedTask;
         var change = new AlterStandbyRequest.CopyChange
         {
-            ReplicationFactor = RestorePlanner.ReplicationFactorOf(saved, point.IsOfQueue(saved.Name), image, node.Backup.Config),
+            ReplicationFactor = RestorePlanner.ReplicationFactorOf(saved, point.IsOfQueue(saved.Name), image, node.Config),
             Settings = SavedMetadata.Encode(settings),
             LeaderEpochs = epochs,
             StartsEpoch = startsEpoch,

@@ -16,7 +16,7 @@ internal sealed class MetadataReplacement(StandbyContext node, StandbyState stat
     private readonly HashSet<Principal> _preserved =
     [
         .. node.Services.Authorizer.Policy?.SuperUsers ?? Enumerable.Empty<Principal>(),
-        .. node.Backup.Runtime.Authentication.OwnUsers.Select(Principal.User),
+        .. node.Runtime.Authentication.OwnUsers.Select(Principal.User),
     ];
 
     /// <summary>Returns whether a record removes a user, permission, quota or setting.</summary>
@@ -100,7 +100,7 @@ internal sealed class MetadataReplacement(StandbyContext node, StandbyState stat
         [
             .. from acl in wanted.ById.Values.Except(_image.Acls.ById.Values)
             orderby acl.Permission
-            select AclImage.RecordOf(node.Backup.NewId(), acl),
+            select AclImage.RecordOf(node.NewId(), acl),
             .. from acl in _image.Acls.ById
             where !kept.Contains(acl.Value) && !(Principal.TryParse(acl.Value.Principal) is { } owner && _preserved.Contains(owner))
             orderby acl.Value.Permission descending

@@ -1,4 +1,5 @@
 using LogCluster.Backup.Restoring;
+using LogCluster.Node.Runtime;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
@@ -29,6 +30,8 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     private const int SentencesMax = 20;
     private const int SentenceBytesMax = 400;
 
+    private static readonly RetryPolicy RevocationPolls = RetryPolicy.Every(200) with { EndsByDeadline = true };
+
     private readonly LeaderCalls _leaders = new(node, state);
 
     /// <summary>Returns a list of an outcome with more sentences, within its size limit.</summary>
@@ -50,7 +53,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         Invariant.Check(state is { Role: StandbyRole.Promoting, Promotion: not null });
         var assessment = await Assessment.TakeAsync(node, state, store);
         if (assessment.Topics.Find(topic => assessment.Logs.Require(topic.Image).Exists(log => !log.IsWritable)) is { } weak)
-            throw new IOException($"{weak.Name} has fewer in-sync replicas than min.insync.replicas");
+            throw new RetryLaterException($"{weak.Name} has fewer in-sync replicas than min.insync.replicas");
         var (plan, ends) = (PromotionPlanner.Plan(node, assessment), await FindEndsAsync(assessment));
         var decided = StandbyContext.CopyOf(state);
         if (!state.Promotion.IsDecided)
@@ -62,7 +65,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         await _leaders.TruncateAsync(ends, stop);
         await _leaders.FinishAsync([.. assessment.Topics.SelectMany(topic => FinishOf(topic, assessment))]);
         var hadConsumers = await ReplaceStateAsync(assessment, plan);
-        await new RestoreRun(node.Backup, node.Steps, plan, new(node.Backup, plan.Report, stop)).RestoreStateAsync();
+        await new RestoreRun(node, node.Steps, plan, new(node, plan.Report, stop)).RestoreStateAsync();
         await OrphansOf(assessment, plan).ForEachAsync(TopicChanges.ChangesAtOnce, topic => DetachAsync(topic, assessment));
         if (hadConsumers)
             await RevokePartitionsAsync(plan);
@@ -79,7 +82,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         Invariant.Check(state is { Role: StandbyRole.Verifying, Promotion.IsDecided: true });
         var assessment = await Assessment.TakeAsync(node, state, store);
         var plan = PromotionPlanner.Plan(node, assessment);
-        await RestoreComparison.RunAsync(node.Backup, node.Steps, plan);
+        await RestoreComparison.RunAsync(node, node.Steps, plan);
         if (state is { IsKafka: true, Promotion.IsSwitchover: true } && assessment.Stored is { } stored)
             plan.AddDifferences(await FindLateWritesAsync(source, stored));
         var next = node.NextOf(state, StandbyRole.None);
@@ -164,7 +167,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         await _leaders.AbortTransactionsAsync();
         if (removes)
         {
-            await new StaleTopology(node, state, plan, await Definitions.FindTopologyAsync(node.Backup)).RemoveAsync();
+            await new StaleTopology(node, state, plan, await Definitions.FindTopologyAsync(node)).RemoveAsync();
             formerGroups = await new StaleProgress(node, assessment, plan).RemoveAsync();
         }
 
@@ -203,17 +206,20 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     /// </summary>
     private async Task RevokePartitionsAsync(RestorePlan plan)
     {
-        var pause = new SubscriberPause(node.Backup, node.Steps, plan with { Report = new() });
-        for (var endMs = node.MonotonicMs + RevocationMsMax; node.MonotonicMs < endMs; await node.PauseAsync(200, stop))
+        var pause = new SubscriberPause(node, node.Steps, plan with { Report = new() });
+        await node.RetryAsync(RevocationPolls, node.MonotonicMs + RevocationMsMax, TryPauseAsync, stop);
+
+        async Task<bool> TryPauseAsync()
         {
             try
             {
                 await pause.RequireAsync();
-                return;
+                return true;
             }
-            catch (IOException)
+            catch (Exception e) when (e.IsTransient())
             {
                 // Some members still own their partitions.
+                return false;
             }
         }
     }
@@ -226,7 +232,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
                 ? [$"Producers wrote to {Excerpt.OfNames(written)} in Kafka during the promotion. Those records exist only there."]
                 : [];
         }
-        catch (Exception e) when (BackupContext.IsExpected(e) && !stop.IsCancellationRequested)
+        catch (Exception e) when (e.IsExpected() && !stop.IsCancellationRequested)
         {
             return [$"Kafka could not be checked for records that arrived during the promotion: {e.Message.TrimEnd('.')}."];
         }

@@ -40,7 +40,7 @@ internal static class PromotionPlanner
             plan.Queues.Add(new(saved, target, byName[saved.Topic], AddItem(plan, saved.Id, saved.Name)));
         }
 
-        new ClusterPlanner(node.Backup, image, plan).PlanVirtualHosts(isNewCluster: false);
+        new ClusterPlanner(node, image, plan).PlanVirtualHosts(isNewCluster: false);
         return plan;
     }
 

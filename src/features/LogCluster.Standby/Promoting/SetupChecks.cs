@@ -31,7 +31,7 @@ internal sealed class SetupChecks(StandbyContext node, StandbyState state, Index
     /// <summary>Returns what the operator should know before a promotion.</summary>
     public IEnumerable<string> FindNotes()
     {
-        var config = node.Backup.Config;
+        var config = node.Config;
         if (point.Selection.Queues.Count > 0 && config.AmqpListeners is [])
             yield return "Warning: the source has queues, but amqp.listeners is not set in this cluster.";
         if (!state.IsKafka && point.Find(RegistryCall.Topic) is not null && config.SchemaRegistryListener is not { Length: > 0 })

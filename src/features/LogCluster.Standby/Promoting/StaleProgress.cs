@@ -8,7 +8,7 @@ namespace LogCluster.Standby.Promoting;
 
 /// <summary>
 /// Removes the committed offsets and share states that a former primary has for the standby's topics. They refer to discarded records, so
-/// consumers would skip their replacements. Throws <see cref="IOException"/>.
+/// consumers would skip their replacements. Throws <see cref="RetryLaterException"/>.
 /// </summary>
 internal sealed class StaleProgress(StandbyContext node, Assessment assessment, RestorePlan plan)
 {

@@ -44,13 +44,11 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
             plan.Queues.Sum(queue => Saved[queue.Saved.Id].MemoryBytes)
             + plan.Contents.Exchanges.Sum(exchange => exchange.MemoryBytes)
             + plan.Contents.Bindings.Sum(binding => new AmqpBinding(binding).MemoryBytes);
-        return MemoryBudget.RoomOf(
-                bytes,
-                Topology.ShareOf(node.Backup.RequireQueueService().Frontend.Node.Budgets.AmqpObjects.LimitBytes) - bytes
-            ) >= 0;
+        return MemoryBudget.RoomOf(bytes, Topology.ShareOf(node.RequireQueueService().Frontend.Node.Budgets.AmqpObjects.LimitBytes) - bytes)
+            >= 0;
     }
 
-    /// <summary>Removes the stale definitions. Throws <see cref="IOException"/> until their groups are free too.</summary>
+    /// <summary>Removes the stale definitions. Throws <see cref="RetryLaterException"/> until their groups are free too.</summary>
     public async Task RemoveAsync()
     {
         if (topology is null)
@@ -62,7 +60,7 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
             select queue.Id
         );
         if (plan.Queues.Find(queue => !HasFreeGroup(queue)) is { } waiting)
-            throw new IOException($"the former queue {waiting.Target.Name} is still being deleted");
+            throw new RetryLaterException($"the former queue {waiting.Target.Name} is still being deleted");
         if (state.IsKafka || plan.Point.TimeMs == 0 || (state.Include is not [] && plan.Queues is []))
             return;
         var shared = FindOwnExchanges(topology);
@@ -138,6 +136,6 @@ internal sealed class StaleTopology(StandbyContext node, StandbyState state, Res
         {
             // The final comparison reports the effect of a rejected removal.
             _ = await topology!.TryChangeAsync(new TopologyRemoval { Id = id })
-                ?? throw new IOException("the AMQP topology leader does not respond");
+                ?? throw new RetryLaterException("the AMQP topology leader does not respond");
         });
 }

@@ -1,3 +1,4 @@
+using LogCluster.Node.Runtime;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
@@ -13,8 +14,9 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
     /// <summary>How long open transactions may take to commit, and how long the end offsets of Kafka must stay unchanged.</summary>
     private const int QuietMs = 10_000;
 
-    private const int RetryMs = 200;
     private const int RetryMsMax = 60_000;
+
+    private static readonly RetryPolicy QuiesceRetries = RetryPolicy.Every(200);
 
     private readonly long _startMs = node.MonotonicMs;
 
@@ -25,7 +27,7 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
     {
         var current = await new KafkaSnapshot(node, source).ReadTopicsAsync();
         if (current.Find(topic => topic.Problem.Length > 0) is { } failing)
-            throw new IOException($"{failing.Name} cannot be read, because {failing.Problem}");
+            throw new RetryLaterException($"{failing.Name} cannot be read, because {failing.Problem}");
         return [.. current.ExceptBy(earlier.Select(KeyOf), KeyOf).Select(topic => topic.Name)];
 
         static (Uuid, long) KeyOf(SavedTopic topic) => (topic.Id, topic.Partitions.Sum(partition => partition.EndOffset));
@@ -44,9 +46,15 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
         await node.ChangeAsync(State, next);
     }
 
+    /// <summary>Stops writes to the source, and copies the rest. Returns null on success, or else the reason for cancelling.</summary>
     private async Task<string?> TryQuiesceAsync(Action<string> onRetry)
     {
-        for (var isFenced = State.IsKafka || !node.Failpoints.FencesFirst; ; await node.PauseAsync(RetryMs, stop))
+        var isFenced = State.IsKafka || !node.Failpoints.FencesFirst;
+        string? failure = null;
+        await node.RetryAsync(QuiesceRetries, RetryPolicy.NoDeadline, TryDecideAsync, stop);
+        return failure;
+
+        async Task<bool> TryDecideAsync()
         {
             try
             {
@@ -54,23 +62,28 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
                     await source.FenceAsync(isFenced: true);
                 isFenced = true;
                 await (State.IsKafka ? SyncIdleKafkaAsync() : SyncFencedAsync());
-                var (report, assessment) = await new Readiness(node, State, store).CheckAsync();
-                return report.IsReady
-                    ? null
-                    : throw new IOException(report.Problems.Concat(Promotion.Explain(assessment.Problems)).First());
+                var (report, assessment) = await new ReadinessCheck(node, State, store).CheckAsync();
+                if (!report.IsReady)
+                    throw new RetryLaterException(report.Problems.Concat(Promotion.Explain(assessment.Problems)).First());
+                return true;
             }
-            catch (Exception e) when (BackupContext.IsExpected(e))
+            catch (Exception e) when (e.IsExpected())
             {
-                var isBlocked = node.SelectedTopics.Exists(topic =>
-                    TopicCopy.CurrentOf(topic.Name, node.Image)?.Phase == CopyPhase.Blocked
-                );
-                if (e is InvalidDataException || isBlocked || node.MonotonicMs - _startMs > RetryMsMax)
-                    return e.Message;
+                if (e.IsPermanent() || HasBlockedTopic() || node.MonotonicMs - _startMs > RetryMsMax)
+                {
+                    failure = e.Message;
+                    return true;
+                }
+
                 onRetry(e.Message);
                 source.Client.Rotate();
+                return false;
             }
         }
     }
+
+    private bool HasBlockedTopic() =>
+        node.SelectedTopics.Exists(topic => TopicCopy.CurrentOf(topic.Name, node.Image)?.Phase == CopyPhase.Blocked);
 
     private async Task SyncFencedAsync()
     {
@@ -87,12 +100,12 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
         await node.PauseAsync(QuietMs, stop);
         await SyncAsync(new());
         if (await FindWrittenAsync(node, source.Client, earlier) is [_, ..] written)
-            throw new InvalidDataException($"producers still write to {Excerpt.OfNames(written)}; stop them, or exclude these topics");
+            throw new PermanentFailureException($"producers still write to {Excerpt.OfNames(written)}; stop them, or exclude these topics");
     }
 
     private async Task SyncAsync(TakeSyncPointRequest request)
     {
         if (await rounds.RunAsync(request) is { } problem)
-            throw new IOException(problem);
+            throw new RetryLaterException(problem);
     }
 }

@@ -19,6 +19,6 @@ internal static class LeaderEpochJump
         var epoch = (long)sourceEpoch + distance;
         while (epoch <= ownEpoch)
             epoch += Leap;
-        return epoch < int.MaxValue - Leap ? (int)epoch : throw new InvalidDataException("its leader epochs are exhausted");
+        return epoch < int.MaxValue - Leap ? (int)epoch : throw new PermanentFailureException("its leader epochs are exhausted");
     }
 }

@@ -1,35 +1,32 @@
 using LogCluster.Backup.Steps;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Modules;
-using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Standby.Runtime;
 
-/// <summary>The parts of a broker that a standby and its source use. Thread-safe.</summary>
-internal sealed class StandbyContext(BackupContext backup, NodeServices services, StepSender steps, StandbyFailpoints failpoints)
+/// <summary>The runtime of a standby and of its source. Thread-safe.</summary>
+internal sealed class StandbyContext : BackupContext
 {
-    public BackupContext Backup => backup;
+    public StandbyContext(ModuleHost host, BackupContext backup)
+        : base(host, "the standby", backup)
+    {
+        Steps = new(this, purpose: "standby") { RequiresCoordinator = false };
+        Failpoints = host.Node.InjectedOr(StandbyFailpoints.None);
+        PointsTopic = Services.TopicOf(SystemTopic.SyncPoints, Log.LogStandbyDelayed);
+        ProcessId = NewId();
+    }
 
-    public NodeServices Services => services;
+    public StepSender Steps { get; }
 
-    public StepSender Steps => steps;
+    /// <summary>The standby's own failpoints. The backup code that it reuses sees those of the backup.</summary>
+    public new StandbyFailpoints Failpoints { get; }
 
-    public StandbyFailpoints Failpoints => failpoints;
-
-    public CoordinatorTopic PointsTopic { get; } = services.TopicOf(SystemTopic.SyncPoints, backup.Log.LogStandbyDelayed);
+    public CoordinatorTopic PointsTopic { get; }
 
     /// <summary>Identifies this process as the owner of a standby epoch.</summary>
-    public Uuid ProcessId { get; } = backup.NewId();
+    public Uuid ProcessId { get; }
 
-    public MetadataImage Image => backup.Image;
-
-    public StandbyState State => backup.Image.Standby;
-
-    public TimeProvider Time => backup.Time;
-
-    public long MonotonicMs => backup.Time.MonotonicMs();
-
-    public ILogger Log => backup.Log;
+    public StandbyState State => Image.Standby;
 
     /// <summary>The existing topics that the patterns of the current role select.</summary>
     public List<TopicImage> SelectedTopics => SelectedBy(State);
@@ -41,13 +38,11 @@ internal sealed class StandbyContext(BackupContext backup, NodeServices services
 
     public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), Image) is not null;
 
-    public Task PauseAsync(long durationMs, CancellationToken stop) => Task.Delay(TimeSpan.FromMilliseconds(durationMs), Time, stop);
-
-    /// <summary>Throws <see cref="IOException"/> if a step comes from a deposed coordinator.</summary>
+    /// <summary>Throws <see cref="RetryLaterException"/> if a step comes from a deposed coordinator.</summary>
     public void RequireEpoch(long epoch)
     {
         if (State.Epoch != epoch || State.Role == StandbyRole.None)
-            throw new IOException("the standby state has just changed");
+            throw new RetryLaterException("the standby state has just changed");
     }
 
     /// <summary>Returns a copy of a state for the next epoch, which this process owns.</summary>
@@ -64,10 +59,10 @@ internal sealed class StandbyContext(BackupContext backup, NodeServices services
     /// <summary>Sends a change to the controller, and waits until this broker has applied it.</summary>
     public async Task AlterAsync(StandbyState state, AlterStandbyRequest request)
     {
-        (request.BrokerId, request.BrokerEpoch, request.Epoch) = (backup.Self.Value, Image.Brokers[backup.Self].Epoch, state.Epoch);
-        var result = await backup.Controller.AlterStandbyAsync(request, Image);
-        await backup.FetchImageAsync();
-        BackupContext.Check(result.Code, result.Error?.Message);
+        (request.BrokerId, request.BrokerEpoch, request.Epoch) = (Self.Value, Image.Brokers[Self].Epoch, state.Epoch);
+        var result = await Services.Controller.AlterStandbyAsync(request, Image);
+        await FetchImageAsync();
+        Failures.Check(result.Code, result.Error?.Message);
         if (request.State is { Role: var role } && role != state.Role)
             Log.LogStandbyRoleChanged(role);
     }

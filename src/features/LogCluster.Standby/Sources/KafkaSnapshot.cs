@@ -49,7 +49,7 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
         _point.InternalTopicIds = [.. metadata.Topics.Where(topic => topic.IsInternal).Select(topic => topic.TopicId)];
         metadata.Topics.RemoveAll(topic => topic.IsInternal || !source.State.Selects(topic.Name!));
         if (metadata.Topics.Find(topic => topic.TopicId.IsZero) is { } unnamed)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"the source reports no topic id for {unnamed.Name}; it requires inter.broker.protocol.version 3.1"
             );
         var partitions = source.PartitionsIn(metadata).Values.ToList();
@@ -113,7 +113,7 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
             .Where(pattern => pattern.Contains('*', StringComparison.Ordinal))
             .Select(pattern => pattern.Replace("*", "logcluster-probe", StringComparison.Ordinal).Replace('?', 'x'));
         if ((await source.DescribeAsync([.. probes])).Topics.Exists(topic => topic.ErrorCode == ErrorCode.TopicAuthorizationFailed))
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 "the source user may describe only some topics, so others could be omitted; "
                     + "grant DESCRIBE, or name its topics with --include"
             );
@@ -123,14 +123,14 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
     {
         var metadata = await source.DescribeAsync([SystemTopic.Offsets.Name]);
         if (metadata.Topics.SelectMany(topic => topic.Partitions).Any(partition => partition.LeaderId < 0))
-            throw new IOException("a group coordinator of the source is offline");
+            throw new RetryLaterException("a group coordinator of the source is offline");
         var cluster = await source.CallAsync(
             source.AnyBroker,
             new DescribeClusterRequest { IncludeClusterAuthorizedOperations = true },
             version: 0
         );
         if (!Allows(cluster.ClusterAuthorizedOperations, AclOperation.Describe))
-            throw new InvalidDataException("the source user lacks DESCRIBE on the cluster, so it cannot list all consumer groups");
+            throw new PermanentFailureException("the source user lacks DESCRIBE on the cluster, so it cannot list all consumer groups");
         var groups = new List<ListGroupsResponse.ListedGroup>();
         foreach (var broker in metadata.Brokers)
         {
@@ -225,9 +225,9 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
         var all = new AclFilter(ResourceType.Any, null, PatternType.Any, null, null, AclOperation.Any, PermissionType.Any);
         var response = await source.CallAsync(source.AnyBroker, all.ToRequest(), version: 2);
         if (response.ErrorCode == ErrorCode.SecurityDisabled)
-            throw new InvalidDataException("the source has no authorizer, so it has no ACLs to copy; use --without-users");
+            throw new PermanentFailureException("the source has no authorizer, so it has no ACLs to copy; use --without-users");
         SourceClient.Check(response.ErrorCode, "DESCRIBE on the cluster");
-        _records.AddRange(response.Resources.SelectMany(AclMessages.ToAcls).Select(acl => AclImage.RecordOf(node.Backup.NewId(), acl)));
+        _records.AddRange(response.Resources.SelectMany(AclMessages.ToAcls).Select(acl => AclImage.RecordOf(node.NewId(), acl)));
         _point.Notes.Add("Kafka does not export passwords. Create the users on this cluster before the promotion.");
     }
 }

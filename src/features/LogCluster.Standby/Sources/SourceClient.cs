@@ -27,14 +27,14 @@ internal sealed class SourceClient : IDisposable
     private volatile int _rotation;
 
     /// <summary>
-    /// Creates a client without connecting. Throws <see cref="InvalidDataException"/> for an invalid address or property.
+    /// Creates a client without connecting. Throws <see cref="PermanentFailureException"/> for an invalid address or property.
     /// </summary>
     public SourceClient(StandbyContext node, StandbyState state, SourceConfig? config = null)
     {
         config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));
         var security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
         (State, Bootstrap) = (state, [.. state.Source.Split(',').Concat(state.Brokers).Select(Parse).Distinct()]);
-        _clients = new(security.Over(node.Backup.Runtime.Network.WithReceiveBudget(node.Backup.Memory)), ClientId, node.Time);
+        _clients = new(security.Over(node.Runtime.Network.WithReceiveBudget(node.Memory)), ClientId, node.Time);
     }
 
     public StandbyState State { get; }
@@ -63,8 +63,8 @@ internal sealed class SourceClient : IDisposable
             ? $"the source user lacks {permission}"
             : $"the source responded with {error}";
 
-    /// <summary>Throws for an error code, like <see cref="BackupContext.Check"/>.</summary>
-    public static void Check(ErrorCode error, string permission) => BackupContext.Check(error, Explain(error, permission));
+    /// <summary>Throws for an error code, like <see cref="Failures.Check"/>.</summary>
+    public static void Check(ErrorCode error, string permission) => Failures.Check(error, Explain(error, permission));
 
     /// <summary>Moves on to another broker, because the current one may be down or have stale metadata.</summary>
     public void Rotate() => _rotation++;
@@ -81,7 +81,7 @@ internal sealed class SourceClient : IDisposable
             {
                 return await DescribeAsync(AnyBroker, topics);
             }
-            catch (IOException e) when (e is not LoginException)
+            catch (Exception e) when (e.IsTransient() && e is not LoginException)
             {
                 Rotate();
             }
@@ -90,7 +90,9 @@ internal sealed class SourceClient : IDisposable
         return await DescribeAsync(AnyBroker, topics);
     }
 
-    /// <summary>Requests metadata from one broker. Throws <see cref="InvalidDataException"/> if it belongs to another cluster.</summary>
+    /// <summary>
+    /// Requests metadata from one broker. Throws <see cref="PermanentFailureException"/> if it belongs to another cluster.
+    /// </summary>
     public async Task<MetadataResponse> DescribeAsync(PeerAddress broker, IEnumerable<string>? topics)
     {
         var request = new MetadataRequest
@@ -103,7 +105,9 @@ internal sealed class SourceClient : IDisposable
         if (State.SourceClusterId.Length > 0 && response.ClusterId != State.SourceClusterId)
         {
             ClientOf(broker).Disconnect();
-            throw new InvalidDataException($"{broker} belongs to cluster {response.ClusterId}, but the source is {State.SourceClusterId}");
+            throw new PermanentFailureException(
+                $"{broker} belongs to cluster {response.ClusterId}, but the source is {State.SourceClusterId}"
+            );
         }
 
         response.Brokers.ForEach(listed => _brokers[listed.NodeId] = new(listed.Host, listed.Port));
@@ -124,7 +128,7 @@ internal sealed class SourceClient : IDisposable
         return response.Body;
     }
 
-    /// <summary>Sends an internal call to a LogCluster source. A permanent error throws <see cref="InvalidDataException"/>.</summary>
+    /// <summary>Sends an internal call to a LogCluster source. A permanent error throws <see cref="PermanentFailureException"/>.</summary>
     public async Task<TResponse> CallAsync<TRequest, TResponse>(PeerAddress broker, RpcCall<TRequest, TResponse> call, TRequest request)
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
@@ -133,7 +137,7 @@ internal sealed class SourceClient : IDisposable
         var result = call.ReadResponse(response.Body);
         if (result.Code == ErrorCode.ClusterAuthorizationFailed)
             Check(result.Code, "ALTER on the cluster");
-        BackupContext.Check(result.Code, $"in the source cluster, {result.Error?.Message}");
+        Failures.Check(result.Code, $"in the source cluster, {result.Error?.Message}");
         return result.Response!;
     }
 
@@ -146,7 +150,7 @@ internal sealed class SourceClient : IDisposable
     private static PeerAddress Parse(string address) =>
         ListenerSpec.TryParse($"SOURCE://{address.Trim()}") is { Address: { Host.Length: > 0, Port: > 0 } parsed }
             ? parsed
-            : throw new InvalidDataException($"the source address '{Excerpt.Of(address)}' must have the form HOST:PORT");
+            : throw new PermanentFailureException($"the source address '{Excerpt.Of(address)}' must have the form HOST:PORT");
 
     private PeerClient ClientOf(PeerAddress broker, bool isForFetches = false) => _clients.For((isForFetches, broker.Host, broker.Port));
 }

@@ -5,8 +5,8 @@ using LogCluster.Standby.Runtime;
 namespace LogCluster.Standby.Sources;
 
 /// <summary>
-/// The coordinator's operations on its source. They throw <see cref="IOException"/> for a transient failure, and
-/// <see cref="InvalidDataException"/> for a permanent one.
+/// The coordinator's operations on its source. They throw <see cref="RetryLaterException"/> for a transient failure, and
+/// <see cref="PermanentFailureException"/> for a permanent one.
 /// </summary>
 internal sealed class SourceCluster(StandbyContext node, SourceClient client)
 {
@@ -19,9 +19,9 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
     {
         var versions = await ReadVersionsAsync();
         if (!versions.ApiKeys.Exists(api => api.ApiKey == (short)ApiKey.Fetch && api.MaxVersion >= SourceClient.FetchVersion))
-            throw new InvalidDataException("the source must run Apache Kafka 3.1 or later");
+            throw new PermanentFailureException("the source must run Apache Kafka 3.1 or later");
         var clusterId = (await client.DescribeAsync(topics: [])).ClusterId
-            ?? throw new InvalidDataException("the source has no cluster id");
+            ?? throw new PermanentFailureException("the source has no cluster id");
         return (clusterId, versions.LogClusterVersion.Length == 0);
     }
 
@@ -60,7 +60,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
         var metadata = await client.DescribeAsync(topics: null);
         var readable = metadata.Topics.Where(topic => KafkaSnapshot.Allows(topic.TopicAuthorizedOperations, AclOperation.Read));
         if (topics.ExceptBy(readable.Select(topic => topic.TopicId), topic => topic.Id).ToList() is [_, ..] denied)
-            throw new InvalidDataException(
+            throw new PermanentFailureException(
                 $"the source user lacks READ on {Excerpt.OfNames(denied.ConvertAll(topic => topic.Name))}; grant it, or add --force"
             );
         await metadata.Brokers.ForEachAsync(int.MaxValue, broker => client.DescribeAsync(new(broker.Host, broker.Port), topics: []));
@@ -89,7 +89,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
             Include = State.Include,
             Exclude = State.Exclude,
         };
-        await node.Backup.FetchImageAsync();
+        await node.FetchImageAsync();
         node.RequireEpoch(State.Epoch);
         await client.CallAsync(client.AnyBroker, RpcCalls.FenceSource, request);
     }
@@ -102,7 +102,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
             {
                 return await client.CallAsync(client.AnyBroker, NodeSoftware.NewRequest(), version: 3, TimeSpan.FromSeconds(5));
             }
-            catch (IOException e) when (left > 0 && e is not LoginException)
+            catch (Exception e) when (e.IsTransient() && left > 0 && e is not LoginException)
             {
                 client.Rotate();
             }
@@ -120,7 +120,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
                 || await ReadStateAsync(broker) is not { Role: StandbyRole.Fenced } fence
                 || !node.SelectedTopics.TrueForAll(topic => fence.Selects(topic.Name));
         }
-        catch (Exception e) when (e is IOException or InvalidDataException)
+        catch (Exception e) when (e.IsTransient() || e.IsPermanent())
         {
             return hasResponded || e is LoginException;
         }

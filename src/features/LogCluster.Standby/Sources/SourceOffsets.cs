@@ -114,7 +114,7 @@ internal static class SourceOffsets
             {
                 return await ask(led.Key, led.ToLookup(query => query.Partition.Topic, StringComparer.Ordinal));
             }
-            catch (IOException e)
+            catch (Exception e) when (e.IsTransient())
             {
                 return led.Select(query => (query.Partition.Name, new SourceOffset(e.Message.TrimEnd('.'))));
             }

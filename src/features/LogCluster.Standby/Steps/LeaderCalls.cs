@@ -1,10 +1,11 @@
 using LogCluster.Backup.Steps;
+using LogCluster.Node.Runtime;
 using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Standby.Steps;
 
 /// <summary>
-/// Sends <see cref="LeaderSteps"/> to the partition leaders of this cluster. Throws <see cref="IOException"/>. Thread-safe.
+/// Sends <see cref="LeaderSteps"/> to the partition leaders of this cluster. Throws <see cref="RetryLaterException"/>. Thread-safe.
 /// </summary>
 internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
 {
@@ -13,8 +14,9 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
     /// <summary>The number of logs in a step that flushes each of them.</summary>
     private const int LogsPerChange = 32;
 
-    private const int PollMs = 50;
     private const int ReplicationMsMax = 10_000;
+
+    private static readonly RetryPolicy TruncationPolls = RetryPolicy.Every(50);
 
     /// <summary>Lists the partitions of a topic, each with an offset.</summary>
     public static IEnumerable<LogOffset> LogsOf(TopicImage topic, Func<int, long> offsetOf) =>
@@ -48,7 +50,7 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
                 part.Request.WithEpochs = withEpochs;
                 return (await node.Steps.SendAsync(part.Leader, RpcCalls.DescribeStandbyLogs, part.Request)).Logs;
             }
-            catch (IOException)
+            catch (Exception e) when (e.IsTransient())
             {
                 return [];
             }
@@ -58,14 +60,14 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
     /// <summary>
     /// Sends the offsets of a sync point to all brokers. A broker that misses them retains its records until the next round.
     /// </summary>
-    public Task ReleaseAsync(List<LogOffset> logs) => node.Backup.LiveBrokers.ForEachAsync(int.MaxValue, async broker =>
+    public Task ReleaseAsync(List<LogOffset> logs) => node.Cluster.LiveBrokers.ForEachAsync(int.MaxValue, async broker =>
         {
             try
             {
                 foreach (var some in logs.Chunk(LogsPerQuery))
                     await node.Steps.SendAsync(broker, RpcCalls.ReleaseStandbyLogs, new() { Epoch = state.Epoch, Logs = [.. some] });
             }
-            catch (IOException)
+            catch (Exception e) when (e.IsTransient())
             {
                 // The next round reports this broker if it leads anything.
             }
@@ -90,22 +92,26 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
     /// Truncates logs on all in-sync replicas. The leaders truncate, and a new leader epoch discards their knowledge of the followers. Once
     /// the followers have fetched again, no election can bring the records back. It repeats the steps if an election comes first.
     /// </summary>
-    public async Task TruncateAsync(List<LogOffset> logs, CancellationToken stop)
+    public Task TruncateAsync(List<LogOffset> logs, CancellationToken stop)
     {
-        for (var endMs = node.MonotonicMs + ReplicationMsMax; ; await node.PauseAsync(PollMs, stop))
+        var endMs = node.MonotonicMs + ReplicationMsMax;
+        return node.RetryAsync(TruncationPolls, RetryPolicy.NoDeadline, TryTruncateAsync, stop);
+
+        async Task<bool> TryTruncateAsync()
         {
             var states = await DescribeAsync(logs);
             logs = logs.FindAll(log => states.Find(log) is not { IsReplicated: true } found || found.EndOffset > log.Offset);
             if (logs.Count == 0)
-                return;
+                return true;
             if (node.MonotonicMs > endMs)
-                throw new IOException($"the replicas of {NameOf(logs[0])} are offline or behind");
+                throw new RetryLaterException($"the replicas of {NameOf(logs[0])} are offline or behind");
             var longer = logs.FindAll(log => states.Find(log) is { } found && (found.EndOffset > log.Offset || found.AwaitsEpoch));
             await TruncateLeadersAsync(longer);
             var changes = new TopicChanges(node, state, node.Image);
             await longer
                 .DistinctBy(log => log.TopicId)
                 .ForEachAsync(TopicChanges.ChangesAtOnce, log => changes.ChangeAsync(NameOf(log).Topic, new() { StartsEpoch = true }));
+            return false;
         }
     }
 
@@ -120,14 +126,14 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
         );
 
     private TopicPartition NameOf(LogOffset log) =>
-        new(node.Image.FindTopic(log.TopicId)?.Name ?? throw new IOException("a topic has just been deleted"), log.Partition);
+        new(node.Image.FindTopic(log.TopicId)?.Name ?? throw new RetryLaterException("a topic has just been deleted"), log.Partition);
 
     private Task ForEachAsync(List<LogOffset> logs, int countMax, Func<NodeId, StandbyLogsRequest, Task> send) =>
         Split(logs, countMax)
             .GroupBy(part => part.Leader, part => part.Request)
             .ForEachAsync(int.MaxValue, led =>
                 led.Key == NodeId.None
-                    ? throw new IOException($"{NameOf(led.First().Logs[0])} has no leader")
+                    ? throw new RetryLaterException($"{NameOf(led.First().Logs[0])} has no leader")
                     : led.ForEachAsync(StepSender.StepsAtOnce, request => send(led.Key, request))
             );
 
@@ -169,6 +175,7 @@ internal sealed class LogStates(IEnumerable<StandbyLog> logs)
             ? found
             : null;
 
-    /// <summary>Like <see cref="Of"/>, but throws <see cref="IOException"/>.</summary>
-    public List<StandbyLog> Require(TopicImage topic) => Of(topic) ?? throw new IOException($"a partition of {topic.Name} has no leader");
+    /// <summary>Like <see cref="Of"/>, but throws <see cref="RetryLaterException"/>.</summary>
+    public List<StandbyLog> Require(TopicImage topic) =>
+        Of(topic) ?? throw new RetryLaterException($"a partition of {topic.Name} has no leader");
 }

@@ -12,7 +12,7 @@ using LogCluster.Storage;
 namespace LogCluster.Standby.Steps;
 
 /// <summary>
-/// Serves the coordinator's steps on this broker's logs. All are idempotent, and throw <see cref="IOException"/>. Thread-safe.
+/// Serves the coordinator's steps on this broker's logs. All are idempotent, and throw <see cref="RetryLaterException"/>. Thread-safe.
 /// </summary>
 internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
 {
@@ -30,13 +30,13 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
             Logs =
             [
                 .. from asked in request.Logs.DistinctBy(one => (one.TopicId, one.Partition))
-                let partition = node.Backup.Partitions.Find(asked.TopicId, asked.Partition)
+                let partition = node.Partitions.Find(asked.TopicId, asked.Partition)
                 where partition is { CanAppend: true }
                 select Describe(partition, asked, request.WithEpochs),
             ],
             HasProducers =
                 request.Logs is []
-                && (node.Backup.ProducerIds.HasAssigned || node.Backup.Partitions.All.Any(one => one.Log.CountProducers() > 0)),
+                && (node.Services.Transactions.ProducerIds.HasAssigned || node.Partitions.All.Any(one => one.Log.CountProducers() > 0)),
         };
 
     /// <summary>Lets all replicas compact and upload up to the sync point, and lets leaders adopt its log start offsets.</summary>
@@ -45,7 +45,7 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
         node.RequireEpoch(request.Epoch);
         foreach (var log in request.Logs)
         {
-            if (node.Backup.Partitions.Find(log.TopicId, log.Partition) is not { Settings.Standby: not StandbyMode.None } replica)
+            if (node.Partitions.Find(log.TopicId, log.Partition) is not { Settings.Standby: not StandbyMode.None } replica)
                 continue;
             if (replica.Standby.SyncedOffset != log.Offset)
             {
@@ -87,12 +87,12 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
         {
             var partition = RequireStopped(request, log);
             if (node.State is not { Role: StandbyRole.Promoting } state || log.Offset - partition.Log.LogEndOffset > int.MaxValue)
-                throw new InvalidDataException("the log cannot be finished");
+                throw new PermanentFailureException("the log cannot be finished");
             var reservedId =
                 partition.TopicPartition.Topic == RegistryCall.Topic && !state.Promotion!.IsSwitchover
                     ? FindReservedSchemaId(partition.Log)
                     : 0;
-            return new LogRestorer(node.Backup, log.TopicId, new() { Index = log.Partition, StateOffset = log.StateOffset }).FinishAsync(
+            return new LogRestorer(node, log.TopicId, new() { Index = log.Partition, StateOffset = log.StateOffset }).FinishAsync(
                 reservedId,
                 log.Offset
             );
@@ -101,16 +101,16 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
     /// <summary>Aborts the open transactions of this coordinator that include a selected topic.</summary>
     public async Task AbortTransactionsAsync(StandbyLogsRequest request)
     {
-        var transactions = node.Backup.Transactions;
+        var transactions = node.Services.Transactions.Coordinator;
         var open = await transactions.ListAsync(new() { StateFilters = ["Ongoing"] });
-        BackupContext.Check(open.ErrorCode);
+        Failures.Check(open.ErrorCode);
         var described = await transactions.DescribeAsync(
             new() { TransactionalIds = open.TransactionStates.ConvertAll(one => one.TransactionalId) }
         );
         await described.TransactionStates.ForEachAsync(int.MaxValue, async one =>
         {
             node.RequireEpoch(request.Epoch);
-            BackupContext.Check(one.ErrorCode);
+            Failures.Check(one.ErrorCode);
             if (!one.Topics.Exists(topic => node.State.Selects(QueueParticipants.TopicOf(new(topic.Topic, 0)))))
                 return;
             var fence = new InitProducerIdRequest
@@ -119,7 +119,7 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
                 TransactionTimeoutMs = one.TransactionTimeoutMs,
             };
             if ((await transactions.InitProducerAsync(fence)).ErrorCode is not ErrorCode.None and var error)
-                throw new IOException($"the transaction of {Excerpt.Of(one.TransactionalId)} cannot be aborted ({error})");
+                throw new RetryLaterException($"the transaction of {Excerpt.Of(one.TransactionalId)} cannot be aborted ({error})");
         });
     }
 
@@ -129,7 +129,7 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
         using var cursor = new LogCursor(log, log.LogStartOffset);
         while (cursor.MoveNext())
             schemas.Add(cursor.Batch.Span);
-        BackupContext.Check(cursor.Error);
+        Failures.Check(cursor.Error);
         return SchemaRestore.ReservedIdOf(schemas);
     }
 
@@ -154,7 +154,7 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
 
         // A corrupt batch may be a commit marker.
         if (cursor.Error != ErrorCode.CorruptMessage)
-            BackupContext.Check(cursor.Error);
+            Failures.Check(cursor.Error);
         return new() { Offset = cursor.NextOffset, IsComplete = true };
     }
 
@@ -208,9 +208,8 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
     private Partition RequireStopped(StandbyLogsRequest request, LogOffset log)
     {
         node.RequireEpoch(request.Epoch);
-        return
-            node.Backup.Partitions.Find(log.TopicId, log.Partition) is { IsLeader: true, Settings.Standby: StandbyMode.Stopped } partition
+        return node.Partitions.Find(log.TopicId, log.Partition) is { IsLeader: true, Settings.Standby: StandbyMode.Stopped } partition
             ? partition
-            : throw new IOException($"broker {node.Backup.Self} no longer leads a partition");
+            : throw new RetryLaterException($"broker {node.Self} no longer leads a partition");
     }
 }

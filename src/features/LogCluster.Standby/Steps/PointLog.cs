@@ -56,7 +56,7 @@ internal sealed class PointLog(StandbyContext node)
         var (partition, epoch) = RequireLeader();
         node.RequireEpoch(request.Epoch);
         if (partition.Log.LogEndOffset != request.EndOffset || request.Value.IsEmpty)
-            throw new IOException("another sync point has been stored");
+            throw new RetryLaterException("another sync point has been stored");
         for (var (rest, flags) = (request.Value, First); !rest.IsEmpty; flags = 0)
         {
             var chunk = rest[..Math.Min(ChunkBytes, rest.Length)];
@@ -71,7 +71,7 @@ internal sealed class PointLog(StandbyContext node)
         return new() { EndOffset = endOffset };
     }
 
-    private static IOException Unavailable() => new($"{SystemTopic.SyncPoints.Name} has no leader, or too few in-sync replicas");
+    private static RetryLaterException Unavailable() => new($"{SystemTopic.SyncPoints.Name} has no leader, or too few in-sync replicas");
 
     private static async Task<long> CommitAsync(Partition partition, LeaderEpoch epoch)
     {
@@ -81,7 +81,7 @@ internal sealed class PointLog(StandbyContext node)
     }
 
     private (Partition Partition, LeaderEpoch Epoch) RequireLeader() =>
-        node.Backup.Partitions.Find(SystemTopic.SyncPoints.Name, 0) is { CanAppend: true } partition
+        node.Partitions.Find(SystemTopic.SyncPoints.Name, 0) is { CanAppend: true } partition
             ? (partition, partition.Leadership.Epoch)
             : throw Unavailable();
 }

@@ -12,7 +12,7 @@ namespace LogCluster.Standby.Steps;
 /// </summary>
 internal sealed class SourceService(StandbyContext node)
 {
-    private readonly CommitPause _pause = new(node.Backup, node.Steps);
+    private readonly CommitPause _pause = new(node, node.Steps);
 
     /// <summary>Admits one snapshot at a time, because each is built outside the memory pools.</summary>
     private readonly AsyncLock _turn = new();
@@ -24,14 +24,14 @@ internal sealed class SourceService(StandbyContext node)
         var selection = new StandbyState { Include = request.Include, Exclude = request.Exclude };
         if (request.IsFinal)
             await RequireIdleAsync(state, node.SelectedBy(selection), request.AbortsTransactions);
-        var snapshot = new ClusterSnapshot(node.Backup, node.Steps, _pause, new(), node.Time.WallClockMs())
+        var snapshot = new ClusterSnapshot(node, node.Steps, _pause, new(), node.Time.WallClockMs())
         {
             StandbySelection = selection.Selects,
         };
         var (point, image) = await snapshot.TakeAsync();
         if (node.State.Epoch != state.Epoch)
-            throw new IOException("the role has just changed");
-        new SavedMetadata(node.Backup).AddPlainTo(point, image);
+            throw new RetryLaterException("the role has just changed");
+        new SavedMetadata(node).AddPlainTo(point, image);
         foreach (var topic in point.Topics)
         {
             if (TopicCopy.Of(topic.Name, image) is { } copy)
@@ -77,10 +77,10 @@ internal sealed class SourceService(StandbyContext node)
         if (request.Epoch < 0)
             return state;
         if (request.Epoch != state.Epoch)
-            throw new IOException("the role has just changed");
+            throw new RetryLaterException("the role has just changed");
         var isOwn = state.Role == StandbyRole.None || state.Generation == request.Generation;
         if (request.IsFenced && !isOwn && !state.Generation.IsZero)
-            throw new InvalidDataException("an earlier switchover has set a fence; to replace it, run logctl standby fence there");
+            throw new PermanentFailureException("an earlier switchover has set a fence; to replace it, run logctl standby fence there");
         var next = node.NextOf(state, request.IsFenced || !isOwn ? StandbyRole.Fenced : StandbyRole.None);
         if (request.IsFenced && isOwn)
             (next.Generation, next.Include, next.Exclude) = (request.Generation, request.Include, request.Exclude);
@@ -97,12 +97,12 @@ internal sealed class SourceService(StandbyContext node)
     private async Task<StandbyState> RequirePrimaryAsync(string clusterId)
     {
         if (clusterId != node.Services.ClusterId)
-            throw new InvalidDataException($"the cluster id is {node.Services.ClusterId} instead of {Excerpt.Of(clusterId)}");
-        var image = await node.Backup.FetchImageAsync();
+            throw new PermanentFailureException($"the cluster id is {node.Services.ClusterId} instead of {Excerpt.Of(clusterId)}");
+        var image = await node.FetchImageAsync();
         if ((image.FindObstacle(ReleaseLevel.V012) ?? image.FindKafkaBroker()) is { } obstacle)
-            throw new InvalidDataException(obstacle);
+            throw new PermanentFailureException(obstacle);
         return image.Standby.IsCoordinated()
-            ? throw new InvalidDataException("a standby is running, and standbys cannot be chained")
+            ? throw new PermanentFailureException("a standby is running, and standbys cannot be chained")
             : image.Standby;
     }
 
@@ -110,15 +110,15 @@ internal sealed class SourceService(StandbyContext node)
     private async Task RequireIdleAsync(StandbyState state, List<TopicImage> topics, bool abortsTransactions)
     {
         if (state.Role != StandbyRole.Fenced || !topics.TrueForAll(topic => state.Selects(topic.Name)))
-            throw new InvalidDataException("the fence has been lifted");
+            throw new PermanentFailureException("the fence has been lifted");
         var leaders = new LeaderCalls(node, state);
         var logs = await leaders.DescribeAsync(topics.SelectMany(topic => LeaderCalls.LogsOf(topic)));
         if (topics.Find(topic => logs.Require(topic).Exists(log => !log.IsCommitted)) is { } replicating)
-            throw new IOException($"{replicating.Name} has records that are not replicated yet");
+            throw new RetryLaterException($"{replicating.Name} has records that are not replicated yet");
         if (topics.Find(topic => logs.Require(topic).Exists(log => log.LastStableOffset < log.EndOffset)) is not { } open)
             return;
         if (!abortsTransactions)
-            throw new IOException($"{open.Name} has an open transaction");
+            throw new RetryLaterException($"{open.Name} has an open transaction");
         await leaders.AbortTransactionsAsync();
     }
 
@@ -128,7 +128,7 @@ internal sealed class SourceService(StandbyContext node)
             node.Services.Settings.ProtocolOf(context.Connection.Listener).HasTls || ListenerSpec.IsLoopback(context.Sender.Caller.Host);
         return isPrivate || image.Credentials.Users.IsEmpty || !node.Failpoints.RequiresTls
             ? SavedMetadata.Encode(image.Credentials.Records().OfType<UserScramCredentialRecord>())
-            : throw new InvalidDataException(
+            : throw new PermanentFailureException(
                 "user credentials require an encrypted connection; use a TLS listener, or add --without-users"
             );
     }

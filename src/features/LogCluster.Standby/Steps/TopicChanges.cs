@@ -4,8 +4,8 @@ using LogCluster.Standby.Runtime;
 namespace LogCluster.Standby.Steps;
 
 /// <summary>
-/// Changes a standby's topics through the controller. A change fails with <see cref="IOException"/> if the topic's id or phase differs from
-/// the image on which the caller has decided. Thread-safe.
+/// Changes a standby's topics through the controller. A change fails with <see cref="RetryLaterException"/> if the topic's id or phase
+/// differs from the image on which the caller has decided. Thread-safe.
 /// </summary>
 internal sealed class TopicChanges(StandbyContext node, StandbyState state, MetadataImage image)
 {

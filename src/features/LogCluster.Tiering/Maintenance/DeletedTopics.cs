@@ -13,10 +13,9 @@ namespace LogCluster.Tiering.Maintenance;
 /// leader of that record's partition deletes the segments. Recording never waits for the object store. <see cref="Note"/> and
 /// <see cref="Problem"/> are thread-safe; only the manager's loop uses the other members.
 /// </summary>
-/// <param name="metadata">Supplies the deletions that this node missed, or did not record, before its last start.</param>
-internal sealed class DeletedTopics(TieringServices services, MetadataCache metadata, NodeFailures failures)
+internal sealed class DeletedTopics(TieringContext node)
 {
-    private readonly SegmentTransfers _transfers = new(services);
+    private readonly SegmentTransfers _transfers = new(node);
     private readonly Lock _lock = new();
 
     /// <summary>The deletions that this node has seen, and not recorded yet.</summary>
@@ -57,8 +56,8 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
             var id = new TopicIdPartition(deleted.Id, index);
             var shard = catalog.Partitions[RemoteRecords.ShardOf(id, catalog.Partitions.Count)];
             // The leader of the records may be dead, and not fenced yet.
-            var hasRecords = wasTiered ? shard.Replicas.Contains(services.Self) : shard.Leader == services.Self;
-            if (!placed.Replicas.Contains(services.Self) && !hasRecords)
+            var hasRecords = wasTiered ? shard.Replicas.Contains(node.Self) : shard.Leader == node.Self;
+            if (!placed.Replicas.Contains(node.Self) && !hasRecords)
                 continue;
             lock (_lock)
                 _notes.Add(new(new(deleted.Name, id), wasTiered));
@@ -96,7 +95,7 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
         }
         catch (Exception e)
         {
-            failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
+            node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
         }
     }
 
@@ -124,11 +123,11 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
     {
         await Recording;
         var deleted = new List<PartitionSegments>();
-        foreach (var (index, _) in catalog?.Partitions.Where(shard => shard.Value.Leader == services.Self) ?? [])
+        foreach (var (index, _) in catalog?.Partitions.Where(shard => shard.Value.Leader == node.Self) ?? [])
         {
             try
             {
-                foreach (var partition in await services.Catalog.RefreshShardAsync(index))
+                foreach (var partition in await node.Catalog.RefreshShardAsync(index))
                 {
                     if (partition.IsTopicDeleted)
                         deleted.Add(partition);
@@ -143,7 +142,7 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
         }
 
         string? problem = null;
-        foreach (var partition in deleted.TakeWhile(_ => services.Identity.IsVerified))
+        foreach (var partition in deleted.TakeWhile(_ => node.Identity.IsVerified))
             problem = await DeleteAsync(partition, abandonedBeforeMs) ?? problem;
         _sweepProblem = problem;
     }
@@ -153,7 +152,7 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
     /// also be absent now.
     /// </summary>
     private bool WasDeletedBeforeStart(Uuid topicId) =>
-        metadata.TopicsDeletedBeforeStart.Contains(topicId) && metadata.Current.FindTopic(topicId) is null;
+        node.Services.Metadata.TopicsDeletedBeforeStart.Contains(topicId) && node.Services.Metadata.Current.FindTopic(topicId) is null;
 
     /// <summary>Deletes the segments of one partition. Returns a failure as text, so that it blocks no other partition.</summary>
     private async Task<string?> DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
@@ -179,7 +178,7 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
     {
         var problem = $"the objects of the deleted topic {partition.Topic} cannot be deleted: {fault.Message}";
         if (Problem is null)
-            services.Logger.LogTieringFailed(partition, problem);
+            node.Logger.LogTieringFailed(partition, problem);
         return problem;
     }
 

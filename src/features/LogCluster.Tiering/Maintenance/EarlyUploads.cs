@@ -5,6 +5,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Storage.Directories;
+using LogCluster.Tiering.Reading;
 
 namespace LogCluster.Tiering.Maintenance;
 
@@ -12,7 +13,7 @@ namespace LogCluster.Tiering.Maintenance;
 /// Frees a disk that is low on space by rolling its largest active segments, which can then be uploaded and deleted. Only leaders upload,
 /// so a follower also asks its leader to roll. Owned by the loop of the <see cref="RemoteLogManager"/>.
 /// </summary>
-internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter router, NodeRuntime runtime)
+internal sealed class EarlyUploads(TieringContext node)
 {
     /// <summary>
     /// The divisor that limits the combined size of segments too small to roll to a fraction of the disk. Without a minimum size, a disk
@@ -46,14 +47,14 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
         var waiting = new List<TierMaintenance>();
         foreach (var directory in lowOnSpace)
         {
-            var local = logs.FindAll(log => partitions.Directories.Of(log.Remote.Replica.Log) == directory);
+            var local = logs.FindAll(log => node.Partitions.Directories.Of(log.Remote.Replica.Log) == directory);
             if (local.Count > 0)
                 Try(() => RollLargest(local, directory.Capacity.TotalBytes));
             waiting.AddRange(local.Where(log => log.AwaitsCopy && !log.Remote.Replica.IsLeader));
         }
 
-        if (waiting.Count > 0 && Requests.IsCompleted && runtime.Time.MonotonicMs() >= _requestDueMs)
-            (_requestDueMs, Requests) = (runtime.Time.MonotonicMs() + RequestIntervalMs, AskLeadersAsync(waiting));
+        if (waiting.Count > 0 && Requests.IsCompleted && node.MonotonicMs >= _requestDueMs)
+            (_requestDueMs, Requests) = (node.MonotonicMs + RequestIntervalMs, AskLeadersAsync(waiting));
     }
 
     /// <summary>
@@ -74,7 +75,7 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
 
     private void Roll(TierMaintenance log)
     {
-        log.Remote.Replica.Log.Roll(runtime.TimestampMs);
+        log.Remote.Replica.Log.Roll(node.Runtime.TimestampMs);
         log.Remote.Replica.SignalChange();
     }
 
@@ -95,7 +96,7 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
         var replicas = logs.Select(log => log.Remote.Replica).ToDictionary(replica => replica.TopicPartition);
         try
         {
-            await router.CallAsync(replicas.Keys, Task.FromResult, async (leader, led) =>
+            await node.Router.CallAsync(replicas.Keys, Task.FromResult, async (leader, led) =>
             {
                 var wanted = led.ConvertAll(name => new UploadEarlyRequest.WantedUpload
                 {
@@ -103,14 +104,14 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
                     Partition = name.Partition,
                     EndOffset = replicas[name].Log.View.ActiveBaseOffset,
                 });
-                await router.RpcTo(leader).CallAsync(RpcCalls.UploadEarly, new() { Logs = wanted });
+                await node.Router.RpcTo(leader).CallAsync(RpcCalls.UploadEarly, new() { Logs = wanted });
                 return led;
             });
         }
         catch (Exception e)
         {
-            if (!router.IsStopped)
-                runtime.Failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
+            if (!node.Router.IsStopped)
+                node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
         }
     }
 }

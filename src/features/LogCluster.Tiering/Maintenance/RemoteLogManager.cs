@@ -26,14 +26,7 @@ namespace LogCluster.Tiering.Maintenance;
 /// Partitions whose last upload failed retry one at a time with backoff, because each attempt leaves a permanent record. Other partitions
 /// are unaffected. Started and stopped once; the other public members are thread-safe.
 /// </summary>
-public sealed class RemoteLogManager(
-    TieringServices services,
-    PartitionTable partitions,
-    MetadataCache metadata,
-    LeaderRouter router,
-    LiveConfig config,
-    NodeRuntime runtime
-)
+public sealed class RemoteLogManager(TieringContext node)
 {
     public const string LoopName = "tiered storage";
 
@@ -47,28 +40,28 @@ public sealed class RemoteLogManager(
     /// <summary>The maximum number of concurrent segment confirmations and, separately, of concurrent oldest-segment probes.</summary>
     private const int ChecksMax = 16;
 
-    private readonly AsyncSignal _wakes = new(services.Time);
-    private readonly SegmentTransfers _transfers = new(services);
-    private readonly DeletedTopics _deleted = new(services, metadata, runtime.Failures);
-    private readonly EarlyUploads _early = new(partitions, router, runtime);
-    private readonly Random _random = runtime.OwnRandom();
+    private readonly AsyncSignal _wakes = new(node.Time);
+    private readonly SegmentTransfers _transfers = new(node);
+    private readonly DeletedTopics _deleted = new(node);
+    private readonly EarlyUploads _early = new(node);
+    private readonly Random _random = node.Runtime.OwnRandom();
     private volatile MetadataImage _image = MetadataImage.Empty;
     private volatile List<TierMaintenance> _logs = [];
     private (MetadataImage? Image, IReadOnlyList<Partition>? Partitions) _seen;
 
     private volatile CopyFailures _failures = new(0, 0);
 
-    private long MonotonicMs => services.Time.MonotonicMs();
+    private long MonotonicMs => node.MonotonicMs;
 
-    private long IntervalMs => config.Current.RemoteLogManagerTaskIntervalMs;
+    private long IntervalMs => node.Config.RemoteLogManagerTaskIntervalMs;
 
-    private long AbandonedBeforeMs => MonotonicMs - (services.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
+    private long AbandonedBeforeMs => MonotonicMs - (node.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     /// <summary>The status of each tiered partition that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);
 
     /// <summary>The problem that affects the whole broker or a deleted topic, as a clause; null if there is none.</summary>
-    public string? Problem => services.Identity.Problem ?? _deleted.Problem;
+    public string? Problem => node.Identity.Problem ?? _deleted.Problem;
 
     /// <summary>Schedules the uploads that a follower needs to free disk space.</summary>
     public void UploadEarly(UploadEarlyRequest request)
@@ -95,7 +88,7 @@ public sealed class RemoteLogManager(
     private bool MayHaveSegments(MetadataImage image, string topic)
     {
         var overrides = image.ConfigsOf(ConfigResource.Topic(topic));
-        return TopicConfigs.IsTiered(overrides) || new TopicConfigs(config.Current, overrides).RemoteLogDeleteOnDisable;
+        return TopicConfigs.IsTiered(overrides) || new TopicConfigs(node.Config, overrides).RemoteLogDeleteOnDisable;
     }
 
     /// <summary>Runs the maintenance loop until <see cref="Stop"/>, then waits for the running transfers.</summary>
@@ -106,14 +99,14 @@ public sealed class RemoteLogManager(
         {
             var wakes = _wakes.Version;
             FindLogs();
-            var lowOnSpace = partitions.Directories.Online.Where(directory => _logs.Count > 0 && directory.IsShortOfSpace).ToList();
+            var lowOnSpace = node.Partitions.Directories.Online.Where(directory => _logs.Count > 0 && directory.IsShortOfSpace).ToList();
             var catalog = _image.FindTopic(SystemTopic.RemoteLogMetadata.Name);
             var hasDeletions = _deleted.HasNotes;
             _deleted.StartRecording(catalog);
             var passes = _logs.Where(log => IsDue(log, lowOnSpace.Count > 0)).Select(RunPassAsync).ToList();
             foreach (var pass in passes)
                 await pass;
-            if (services.Identity.IsVerified)
+            if (node.Identity.IsVerified)
             {
                 _early.Run(_logs.Where(IsUsable), lowOnSpace);
                 StartTransfers();
@@ -149,7 +142,7 @@ public sealed class RemoteLogManager(
 
     private void FindLogs()
     {
-        var (image, all) = (_image, partitions.All);
+        var (image, all) = (_image, node.Partitions.All);
         if (ReferenceEquals(_seen.Image?.Configs, image.Configs) && ReferenceEquals(_seen.Partitions, all))
             return;
         _seen = (image, all);
@@ -165,7 +158,7 @@ public sealed class RemoteLogManager(
 
     private TierMaintenance Attach(Partition replica)
     {
-        var remote = new RemoteLog(replica, services);
+        var remote = new RemoteLog(replica, node);
         replica.Log.Tier.Remote = remote;
         return new(remote);
     }
@@ -189,7 +182,7 @@ public sealed class RemoteLogManager(
             || (log.AwaitsCopy && !replica.IsLeader);
     }
 
-    private bool IsShortOfSpace(Partition replica) => !replica.IsClosed && partitions.Directories.Of(replica.Log).IsShortOfSpace;
+    private bool IsShortOfSpace(Partition replica) => !replica.IsClosed && node.Partitions.Directories.Of(replica.Log).IsShortOfSpace;
 
     private async Task RunPassAsync(TierMaintenance log)
     {
@@ -202,7 +195,7 @@ public sealed class RemoteLogManager(
         try
         {
             await log.Remote.RefreshAsync();
-            log.Run(epoch, runtime.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), trigger);
+            log.Run(epoch, node.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), trigger);
             foreach (var slot in finished)
                 slot.OnResultSeen();
             if (
@@ -227,7 +220,7 @@ public sealed class RemoteLogManager(
         catch (Exception e)
         {
             if (!replica.IsClosed)
-                runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
+                node.Runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
         }
     }
 
@@ -238,7 +231,7 @@ public sealed class RemoteLogManager(
     {
         try
         {
-            if (services.Identity.IsVerified && remote.Chain is { } chain)
+            if (node.Identity.IsVerified && remote.Chain is { } chain)
                 await remote.Lost.CheckAsync(chain);
         }
         catch (IOException)
@@ -247,7 +240,7 @@ public sealed class RemoteLogManager(
         }
         catch (Exception e)
         {
-            runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
+            node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
         }
     }
 
@@ -257,7 +250,7 @@ public sealed class RemoteLogManager(
     /// </summary>
     private void StartProbes()
     {
-        var storeId = services.Identity.VerifiedId;
+        var storeId = node.Identity.VerifiedId;
         var due = _logs
             .Where(log => log.LastProbe.StoreId != storeId || (MonotonicMs - log.LastProbe.AtMs) / TrendIntervals >= IntervalMs)
             .Where(log => IsUsable(log) && log.LossCheck.IsCompleted)
@@ -286,7 +279,7 @@ public sealed class RemoteLogManager(
         }
         catch (Exception e)
         {
-            runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
+            node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
         }
 
         slot.Finish(retryAtMs: MonotonicMs + (isConfirmed ? 0 : Math.Min(IntervalMs, PauseMsMax)));
@@ -297,14 +290,14 @@ public sealed class RemoteLogManager(
     {
         var uploads = FindStartable(
             log => log.Upload,
-            config.Current.RemoteLogManagerCopierThreadPoolSize,
+            node.Config.RemoteLogManagerCopierThreadPoolSize,
             log => (log.Health == UploadHealth.Healthy || MayRetry(MonotonicMs)) && log.AwaitsCopy && HasCopyDue(log)
         );
         foreach (var log in uploads)
             log.Upload.Start(MonotonicMs, () => RunAsync(log, log.Upload, BucketOperation.Copy, CopyAsync));
         var deletions = FindStartable(
             log => log.Deletion,
-            config.Current.RemoteLogManagerExpirationThreadPoolSize,
+            node.Config.RemoteLogManagerExpirationThreadPoolSize,
             log => log.Deletable.Count > 0
         );
         foreach (var log in deletions)
@@ -331,7 +324,7 @@ public sealed class RemoteLogManager(
         && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.Health == UploadHealth.Failing && !log.Upload.IsFree)));
 
     private bool HasCopyDue(TierMaintenance log) =>
-        log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.UploadableEndOffset, runtime.TimestampMs, IsUrgent(log));
+        log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.UploadableEndOffset, node.Runtime.TimestampMs, IsUrgent(log));
 
     private bool IsUrgent(TierMaintenance log) =>
         log.WantedEndOffset > log.Remote.Replica.Log.Tier.CopiedEndOffset || IsShortOfSpace(log.Remote.Replica);
@@ -339,7 +332,7 @@ public sealed class RemoteLogManager(
     private async Task CopyAsync(TierMaintenance log)
     {
         var (replica, epoch, id) = (log.Remote.Replica, log.Epoch, Uuid.Random(_random));
-        using var copy = replica.Log.Tier.BeginCopy(replica.UploadableEndOffset, runtime.TimestampMs, IsUrgent(log));
+        using var copy = replica.Log.Tier.BeginCopy(replica.UploadableEndOffset, node.Runtime.TimestampMs, IsUrgent(log));
         if (copy is null)
             return;
         log.UploadId = id;
@@ -400,7 +393,7 @@ public sealed class RemoteLogManager(
             if (e is IOException)
                 pauseMs = operation == BucketOperation.Copy ? PauseMsMin : pauseMs;
             else if (!replica.IsClosed)
-                runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
+                node.Runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
         }
 
         slot.Finish(retryAtMs: MonotonicMs + pauseMs);

@@ -13,9 +13,9 @@ namespace LogCluster.Tiering.Maintenance;
 /// Uploads and deletes remote segments. Each operation writes a <c>__remote_log_metadata</c> record before and after it, so that topic
 /// lists every object that may exist and any broker can clean up after an interruption. Both throw <see cref="IOException"/>. Thread-safe.
 /// </summary>
-internal sealed class SegmentTransfers(TieringServices services)
+internal sealed class SegmentTransfers(TieringContext node)
 {
-    private long WallClockMs => services.Clock.TimestampMs;
+    private long WallClockMs => node.Clock.TimestampMs;
 
     /// <summary>Uploads a segment, and records the start and completion of the upload.</summary>
     /// <param name="id">A unique id for this upload attempt.</param>
@@ -24,14 +24,14 @@ internal sealed class SegmentTransfers(TieringServices services)
     /// </param>
     public async Task CopyAsync(RemotePartition partition, SegmentCopy copy, Uuid id, Func<bool> isLeading)
     {
-        var startedAt = services.Time.GetTimestamp();
+        var startedAt = node.Time.GetTimestamp();
         // An id is used for one upload only, so no object is ever overwritten.
-        Invariant.Check(services.Catalog.Find(partition.Id)?.ById.ContainsKey(id) != true);
+        Invariant.Check(node.Catalog.Find(partition.Id)?.ById.ContainsKey(id) != true);
         Invariant.Check(copy.BaseOffset < copy.EndOffset);
         var described = Describe(partition, copy, id);
-        var segment = described with { CustomMetadata = services.Bucket.Keys.NewCustomMetadata(described) };
-        await WriteAsync(segment, RemoteRecords.OfStart(segment, services.Self));
-        await services.Bucket.PutAsync(segment, SegmentKeys.Log, copy.SizeBytes, next =>
+        var segment = described with { CustomMetadata = node.Bucket.Keys.NewCustomMetadata(described) };
+        await WriteAsync(segment, RemoteRecords.OfStart(segment, node.Self));
+        await node.Bucket.PutAsync(segment, SegmentKeys.Log, copy.SizeBytes, next =>
         {
             if (!isLeading())
                 throw new IOException("this broker no longer leads the partition");
@@ -47,11 +47,11 @@ internal sealed class SegmentTransfers(TieringServices services)
             transactions,
         ];
         byte[] joined = [.. offsets, .. times, .. indexes[2], .. indexes[3], .. transactions];
-        var manifest = SegmentManifest.Write(segment, services.Self, indexes, services.Bucket.Settings.PlugInChunkSize);
-        await services.Bucket.PutAsync(segment, SegmentKeys.Indexes, joined);
-        await services.Bucket.PutAsync(segment, SegmentKeys.Manifest, manifest);
-        await services.Bucket.ConfirmAsync(segment, SegmentKeys.Manifest, manifest);
-        await services.Identity.RequireAsync();
+        var manifest = SegmentManifest.Write(segment, node.Self, indexes, node.Bucket.Settings.PlugInChunkSize);
+        await node.Bucket.PutAsync(segment, SegmentKeys.Indexes, joined);
+        await node.Bucket.PutAsync(segment, SegmentKeys.Manifest, manifest);
+        await node.Bucket.ConfirmAsync(segment, SegmentKeys.Manifest, manifest);
+        await node.Identity.RequireAsync();
         var finished = segment with
         {
             State = SegmentState.CopyFinished,
@@ -59,18 +59,13 @@ internal sealed class SegmentTransfers(TieringServices services)
             Checksum = Crc32C.Append(Crc32C.Compute(manifest), joined),
             IsGapless = copy.IsGapless,
         };
-        var known = await WriteAsync(segment, RemoteRecords.OfUpdate(finished, services.Self));
+        var known = await WriteAsync(segment, RemoteRecords.OfUpdate(finished, node.Self));
 
         // A sweep has taken this try for one that was given up. It may have ended before these objects arrived.
         if (known?.State != SegmentState.CopyFinished)
             await DeleteObjectsAsync(segment);
         else
-            services.Logger.LogSegmentCopied(
-                copy.BaseOffset,
-                copy.EndOffset - 1,
-                partition,
-                new Duration(services.Time.GetElapsedTime(startedAt))
-            );
+            node.Logger.LogSegmentCopied(copy.BaseOffset, copy.EndOffset - 1, partition, new Duration(node.Time.GetElapsedTime(startedAt)));
     }
 
     private RemoteSegment Describe(RemotePartition partition, SegmentCopy copy, Uuid id)
@@ -100,7 +95,7 @@ internal sealed class SegmentTransfers(TieringServices services)
             var started = segment with { State = SegmentState.DeleteStarted, EventMs = WallClockMs };
             var known = await WriteAsync(
                 segment,
-                RemoteRecords.OfUpdate(started, services.Self, isSweep: segment.State == SegmentState.CopyStarted)
+                RemoteRecords.OfUpdate(started, node.Self, isSweep: segment.State == SegmentState.CopyStarted)
             );
             if (known?.State != SegmentState.DeleteStarted)
                 return;
@@ -109,10 +104,10 @@ internal sealed class SegmentTransfers(TieringServices services)
         await DeleteObjectsAsync(segment);
 
         // Deleting from an unmounted volume succeeds, but leaves the objects.
-        await services.Identity.RequireAsync();
+        await node.Identity.RequireAsync();
         await WriteAsync(
             segment,
-            RemoteRecords.OfUpdate(segment with { State = SegmentState.DeleteFinished, EventMs = WallClockMs }, services.Self)
+            RemoteRecords.OfUpdate(segment with { State = SegmentState.DeleteFinished, EventMs = WallClockMs }, node.Self)
         );
     }
 
@@ -122,13 +117,9 @@ internal sealed class SegmentTransfers(TieringServices services)
     /// </param>
     public async Task MarkDeletedAsync(RemotePartition partition, bool wasTiered)
     {
-        var known = await services.Catalog.RefreshAsync(partition.Id);
+        var known = await node.Catalog.RefreshAsync(partition.Id);
         if (!known.IsTopicDeleted && (wasTiered || !known.ById.IsEmpty))
-            await services.Catalog.WriteAsync(
-                partition.Id,
-                RemoteRecords.OfTopicDeletion(partition, services.Self, WallClockMs),
-                WallClockMs
-            );
+            await node.Catalog.WriteAsync(partition.Id, RemoteRecords.OfTopicDeletion(partition, node.Self, WallClockMs), WallClockMs);
     }
 
     /// <summary>
@@ -137,14 +128,14 @@ internal sealed class SegmentTransfers(TieringServices services)
     /// </summary>
     private Task DeleteObjectsAsync(RemoteSegment segment)
     {
-        var known = services.Catalog.Find(segment.Partition.Id)?.ById.GetValueOrDefault(segment.Id);
+        var known = node.Catalog.Find(segment.Partition.Id)?.ById.GetValueOrDefault(segment.Id);
         Invariant.Check(known?.State != SegmentState.CopyFinished);
-        return services.Identity.IsVerified
-            ? services.Bucket.DeleteAsync(segment)
-            : throw new IOException($"{services.Bucket.Settings} is not verified");
+        return node.Identity.IsVerified
+            ? node.Bucket.DeleteAsync(segment)
+            : throw new IOException($"{node.Bucket.Settings} is not verified");
     }
 
     /// <summary>Writes a metadata record and returns the segment's resulting state, or null if the segment is no longer listed.</summary>
     private async Task<RemoteSegment?> WriteAsync(RemoteSegment segment, byte[] record) =>
-        (await services.Catalog.WriteAsync(segment.Partition.Id, record, WallClockMs)).ById.GetValueOrDefault(segment.Id);
+        (await node.Catalog.WriteAsync(segment.Partition.Id, record, WallClockMs)).ById.GetValueOrDefault(segment.Id);
 }

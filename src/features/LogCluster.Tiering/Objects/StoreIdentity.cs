@@ -4,9 +4,8 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
-using LogCluster.Node.Runtime;
+using LogCluster.Node.Modules;
 using LogCluster.Node.Settings;
-using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Tiering.Segments;
 using Microsoft.Extensions.Logging;
@@ -17,14 +16,7 @@ namespace LogCluster.Tiering.Objects;
 /// Verifies that this broker uses the cluster's object store, by reading a marker object whose id is in the cluster metadata (decision
 /// 0033). Uploads, remote deletions and local retention require <see cref="IsVerified"/>. Thread-safe; started and stopped once.
 /// </summary>
-public sealed partial class StoreIdentity(
-    NodeId self,
-    Bucket bucket,
-    SegmentCatalog catalog,
-    ControllerClient controller,
-    LiveConfig config,
-    NodeRuntime runtime
-)
+public sealed partial class StoreIdentity(FeatureRuntime node, Bucket bucket, SegmentCatalog catalog)
 {
     /// <summary>The number of partitions whose newest segment must exist before a store is adopted.</summary>
     private const int SampleCount = 32;
@@ -44,9 +36,9 @@ public sealed partial class StoreIdentity(
     private const int RetryMsMax = 3_000;
     private const int CheckIntervalMsMax = 30_000;
 
-    private readonly AsyncSignal _wakes = new(runtime.Time);
-    private readonly Random _random = runtime.OwnRandom();
-    private readonly ILogger _logger = runtime.Logging.Of(LogArea.Storage);
+    private readonly AsyncSignal _wakes = new(node.Time);
+    private readonly Random _random = node.Runtime.OwnRandom();
+    private readonly ILogger _logger = node.LogOf(LogArea.Storage);
     private volatile Recorded _recorded = new(null, IsInUse: false);
     private volatile string? _verifiedId;
     private volatile string? _problem;
@@ -65,7 +57,7 @@ public sealed partial class StoreIdentity(
     /// <summary>The reason that store verification failed, as a clause; null after a success or before the first result.</summary>
     public string? Problem => _problem;
 
-    private string AdoptionAdvice => $"If this store is correct, run: logctl cluster adopt-store {self} --execute";
+    private string AdoptionAdvice => $"If this store is correct, run: logctl cluster adopt-store {node.Self} --execute";
 
     private string CandidateId => _candidateId ??= Uuid.Random(_random).ToString();
 
@@ -104,7 +96,7 @@ public sealed partial class StoreIdentity(
             await CheckAsync(recorded);
             if (IsVerified && !wasVerified)
                 verified();
-            var intervalMs = Math.Min(config.Current.RemoteLogManagerTaskIntervalMs, CheckIntervalMsMax);
+            var intervalMs = Math.Min(node.Config.RemoteLogManagerTaskIntervalMs, CheckIntervalMsMax);
             var pauseMs =
                 _failureCount > 0 ? Backoff.FromMs(RetryMsMin, RetryMsMax).DelayMsAfter(_failureCount)
                 : recorded is (null, false) ? Timeout.Infinite
@@ -137,8 +129,8 @@ public sealed partial class StoreIdentity(
     /// <summary>Returns the id of the store's marker, or null if no topic has been tiered yet. Throws <see cref="IOException"/>.</summary>
     private async Task<string?> VerifyAsync(Recorded recorded)
     {
-        var adopter = StoreIdSetting.AdopterOf(recorded.Value, runtime.TimestampMs);
-        if (adopter == self && recorded.Value != _attemptedRequest)
+        var adopter = StoreIdSetting.AdopterOf(recorded.Value, node.Runtime.TimestampMs);
+        if (adopter == node.Self && recorded.Value != _attemptedRequest)
             return await AdoptOnRequestAsync(recorded);
         switch (recorded.Id, recorded.IsInUse)
         {
@@ -249,7 +241,7 @@ public sealed partial class StoreIdentity(
     private async Task<string> AdoptOnRequestAsync(Recorded request)
     {
         _attemptedRequest = request.Value;
-        var id = StoreIdSetting.AdoptedId(Uuid.Random(_random), runtime.TimestampMs);
+        var id = StoreIdSetting.AdoptedId(Uuid.Random(_random), node.Runtime.TimestampMs);
         try
         {
             await WriteMarkerAsync(id);
@@ -274,12 +266,8 @@ public sealed partial class StoreIdentity(
 
     private async Task RecordAsync(string id)
     {
-        var request = new IncrementalAlterConfigsRequest
-        {
-            Resources = [new() { ResourceType = ConfigResource.BrokerType, Configs = [new() { Name = StoreIdSetting.Key, Value = id }] }],
-        };
-        var error = (await WithMetadataAsync(controller.AlterConfigsAsync(request))).Responses[0].ErrorCode;
-        if (error != ErrorCode.None)
+        var change = new SettingChange(StoreIdSetting.Key, id);
+        if (await WithMetadataAsync(node.Cluster.ConfigureAsync(ConfigResource.AllBrokers, change)) is { Code: var error })
             throw new MetadataUnavailableException($"the controller rejects this broker's change of {StoreIdSetting.Key}: {error}");
     }
 

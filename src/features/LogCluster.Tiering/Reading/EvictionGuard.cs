@@ -7,13 +7,13 @@ namespace LogCluster.Tiering.Reading;
 /// insufficient proof, because an incomplete copy of the store also contains the marker. Thread-safe, except that calls of
 /// <see cref="ConfirmAsync"/> must not overlap.
 /// </summary>
-internal sealed class EvictionGuard(RemotePartition name, TieringServices services)
+internal sealed class EvictionGuard(RemotePartition name, TieringContext node)
 {
     private volatile Confirmation? _confirmed;
     private volatile string? _problem;
 
     /// <summary>The offset below which local segments may be deleted; -1 if there is none.</summary>
-    public long EndOffset => _confirmed is { } known && known.StoreId == services.Identity.VerifiedId ? known.EndOffset : -1;
+    public long EndOffset => _confirmed is { } known && known.StoreId == node.Identity.VerifiedId ? known.EndOffset : -1;
 
     /// <summary>Why local retention is paused for this replica, as a clause; null if it is not.</summary>
     public string? Problem => _problem;
@@ -27,12 +27,12 @@ internal sealed class EvictionGuard(RemotePartition name, TieringServices servic
     /// </summary>
     public async Task<bool> ConfirmAsync(IReadOnlyList<Extent> extents)
     {
-        if (services.Identity.VerifiedId is not { } storeId)
+        if (node.Identity.VerifiedId is not { } storeId)
             return false;
         try
         {
             var index = 0;
-            for (; index < extents.Count && await services.Bucket.HasAsync(extents[index].Segment); index++)
+            for (; index < extents.Count && await node.Bucket.HasAsync(extents[index].Segment); index++)
                 _confirmed = new(storeId, extents[index].EndOffset);
             Report(index == extents.Count ? null : await DescribeGapAsync(extents, index));
             return index == extents.Count;
@@ -47,11 +47,11 @@ internal sealed class EvictionGuard(RemotePartition name, TieringServices servic
     private async Task<string> DescribeGapAsync(IReadOnlyList<Extent> extents, int first)
     {
         var last = first;
-        while (last + 1 < extents.Count && !await services.Bucket.HasAsync(extents[last + 1].Segment))
+        while (last + 1 < extents.Count && !await node.Bucket.HasAsync(extents[last + 1].Segment))
             last++;
-        await services.Identity.RequireAsync();
+        await node.Identity.RequireAsync();
         var endOffset = extents[last].EndOffset;
-        return $"local retention is paused, because {services.Bucket.Settings} lacks the uploaded offsets {extents[first].FromOffset} "
+        return $"local retention is paused, because {node.Bucket.Settings} lacks the uploaded offsets {extents[first].FromOffset} "
             + $"to {endOffset - 1}, which are still on disk. Restore the objects, or delete all records up to there: "
             + $"logctl topics trim {name.Topic}:{name.Id.Partition} --to {endOffset} --execute";
     }
@@ -59,7 +59,7 @@ internal sealed class EvictionGuard(RemotePartition name, TieringServices servic
     private void Report(string? problem)
     {
         if (_problem is null && problem is not null)
-            services.Logger.LogTieringFailed(name, problem);
+            node.Logger.LogTieringFailed(name, problem);
         _problem = problem;
     }
 

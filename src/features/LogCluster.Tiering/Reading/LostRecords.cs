@@ -8,7 +8,7 @@ namespace LogCluster.Tiering.Reading;
 /// store reports it as missing. Nothing is skipped automatically, because the operator may restore the objects. Thread-safe, except that
 /// calls of <see cref="CheckAsync"/> must not overlap.
 /// </summary>
-internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, TieringServices services)
+internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, TieringContext node)
 {
     private RemoteSegment? _suspect;
     private volatile LostRange? _range;
@@ -20,7 +20,7 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
     public string? Problem =>
         Current is { } lost
             ? $"offsets {Math.Max(lost.FromOffset, log().LogStartOffset)} to {lost.EndOffset - 1} are lost, "
-                + $"because their objects were removed from {services.Bucket.Settings}. "
+                + $"because their objects were removed from {node.Bucket.Settings}. "
                 + "Check its lifecycle rules. Restore the objects, or delete all records up to there: "
                 + $"logctl topics trim {name.Topic}:{name.Id.Partition} --to {lost.EndOffset} --execute"
             : null;
@@ -28,7 +28,7 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
     /// <summary>Whether a read has failed on a missing object that no check has covered yet.</summary>
     public bool HasSuspect => Volatile.Read(ref _suspect) is not null;
 
-    private LostRange? Current => _range is { } lost && lost.EndOffset > log().LogStartOffset && services.Identity.IsVerified ? lost : null;
+    private LostRange? Current => _range is { } lost && lost.EndOffset > log().LogStartOffset && node.Identity.IsVerified ? lost : null;
 
     public bool Contains(long offset) => Current is { } lost && offset >= lost.FromOffset && offset < lost.EndOffset;
 
@@ -63,13 +63,13 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
             first--;
         while (await IsMissingAsync(last + 1))
             last++;
-        await services.Identity.RequireAsync();
+        await node.Identity.RequireAsync();
         _range = new(extents[first].FromOffset, extents[last].EndOffset);
         if (_range != known && Problem is { } problem)
-            services.Logger.LogTieringFailed(name, problem);
+            node.Logger.LogTieringFailed(name, problem);
 
         async Task<bool> IsMissingAsync(int index) =>
-            index >= 0 && index < extents.Count && !await services.Bucket.HasAsync(extents[index].Segment);
+            index >= 0 && index < extents.Count && !await node.Bucket.HasAsync(extents[index].Segment);
     }
 
     private sealed record LostRange(long FromOffset, long EndOffset);

@@ -1,13 +1,11 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Segments;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Segments;
-using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Tiering.Reading;
 
@@ -17,9 +15,9 @@ namespace LogCluster.Tiering.Reading;
 /// </summary>
 public sealed class RemoteLog : IRemoteLog
 {
-    private static readonly TimeSpan QuotaPollInterval = TimeSpan.FromMilliseconds(250);
+    private const int QuotaPollMs = 250;
 
-    private readonly TieringServices _services;
+    private readonly TieringContext _node;
     private readonly SegmentReader _reader;
 
     /// <summary>Signals, by reaching 1, that the segment metadata has been loaded.</summary>
@@ -38,14 +36,14 @@ public sealed class RemoteLog : IRemoteLog
     /// </summary>
     private long _unreadableUntilMs = long.MinValue;
 
-    public RemoteLog(Partition replica, TieringServices services)
+    public RemoteLog(Partition replica, TieringContext node)
     {
-        (Replica, _services) = (replica, services);
+        (Replica, _node) = (replica, node);
         Name = new(replica.TopicPartition.Topic, new(replica.TopicId, replica.TopicPartition.Partition));
-        _known = new(services.Time);
-        _reader = new(services.Bucket, services.Cache, OnDownloaded);
-        Eviction = new(Name, services);
-        Lost = new(Name, () => replica.Log, services);
+        _known = new(node.Time);
+        _reader = new(node.Bucket, node.Cache, OnDownloaded);
+        Eviction = new(Name, node);
+        Lost = new(Name, () => replica.Log, node);
     }
 
     public Partition Replica { get; }
@@ -58,7 +56,7 @@ public sealed class RemoteLog : IRemoteLog
 
     public long ConfirmedEndOffset => Eviction.EndOffset;
 
-    public bool IsUnreadable => Lost.EndOffset > 0 || _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
+    public bool IsUnreadable => Lost.EndOffset > 0 || _node.MonotonicMs < Volatile.Read(ref _unreadableUntilMs);
 
     public RemoteStatus Status
     {
@@ -68,7 +66,7 @@ public sealed class RemoteLog : IRemoteLog
             var remoteBytes = _chain?.Within(view.LogStartOffset, long.MaxValue).Sum(extent => extent.SizeBytes) ?? 0;
             var pendingBytes = Replica.Log.Config.Tier is { IsCopyDisabled: false } ? view.SealedBytesFrom(copiedEnd) : 0;
             var trend = _trend;
-            var ofCopies = _services.Identity.Problem
+            var ofCopies = _node.Identity.Problem
                 ?? _problems[(int)BucketOperation.Copy]
                 ?? (trend.IsFallingBehind && Replica.IsLeader ? "uploads are slower than the producers" : null);
             var other = Array.Find(_problems, problem => problem is not null) ?? Eviction.Problem;
@@ -80,7 +78,7 @@ public sealed class RemoteLog : IRemoteLog
                 LostEndOffset = Lost.EndOffset,
                 // Only LogCluster records checksums. The plugin can read the custom metadata that it wrote itself.
                 HasCustomKeys =
-                    _services.Bucket.Keys.OverridesKeysOf(Name.Topic)
+                    _node.Bucket.Keys.OverridesKeysOf(Name.Topic)
                     || _chain?.Extents.Any(extent => extent.Segment is { Checksum: not null, CustomMetadata: not null }) == true,
             };
         }
@@ -91,11 +89,11 @@ public sealed class RemoteLog : IRemoteLog
         if (fault is FileNotFoundException)
             Lost.OnMissing(segment);
         _failedSegment = fault is null ? null : segment;
-        var untilMs = _services.Time.MonotonicMs() + (2 * (long)Bucket.StallMax.TotalMilliseconds);
+        var untilMs = _node.MonotonicMs + (2 * (long)Bucket.StallMax.TotalMilliseconds);
         Volatile.Write(ref _unreadableUntilMs, fault is null ? long.MinValue : untilMs);
         Report(
             BucketOperation.Read,
-            fault is null ? null : $"{_services.Bucket.Keys.Of(segment, SegmentKeys.Log)} cannot be read: {fault.Message}"
+            fault is null ? null : $"{_node.Bucket.Keys.Of(segment, SegmentKeys.Log)} cannot be read: {fault.Message}"
         );
     }
 
@@ -104,9 +102,9 @@ public sealed class RemoteLog : IRemoteLog
     public void Report(BucketOperation operation, string? problem)
     {
         if (operation == BucketOperation.Read && problem is not null)
-            Volatile.Write(ref _readFailedMs, _services.Time.MonotonicMs());
+            Volatile.Write(ref _readFailedMs, _node.MonotonicMs);
         if (Interlocked.Exchange(ref _problems[(int)operation], problem) is null && problem is not null && !Replica.IsClosed)
-            _services.Logger.LogTieringFailed(Name, problem);
+            _node.Logger.LogTieringFailed(Name, problem);
     }
 
     /// <summary>
@@ -115,7 +113,7 @@ public sealed class RemoteLog : IRemoteLog
     /// </summary>
     public void Observe(bool hasCopyDue, long windowMs)
     {
-        var monotonicMs = _services.Time.MonotonicMs();
+        var monotonicMs = _node.MonotonicMs;
         _trend = _trend.After(monotonicMs, Replica.Log.Tier.UncopiedBytes, hasCopyDue, windowMs);
         if (_failedSegment is { } failed && failed.EndOffset <= Replica.Log.LogStartOffset)
             OnDownloaded(failed, fault: null);
@@ -124,7 +122,7 @@ public sealed class RemoteLog : IRemoteLog
     }
 
     /// <summary>Refreshes the segment metadata. Throws <see cref="IOException"/>.</summary>
-    public async Task RefreshAsync() => await _services.Catalog.RefreshAsync(Name.Id);
+    public async Task RefreshAsync() => await _node.Catalog.RefreshAsync(Name.Id);
 
     /// <summary>Enables reads. Call it once the log's epochs and start offset reflect the segment metadata.</summary>
     public void OnKnown() => _known.Advance(1);
@@ -135,11 +133,11 @@ public sealed class RemoteLog : IRemoteLog
     /// </summary>
     public SegmentChain? ChainOf(IReadOnlyList<EpochStart> history)
     {
-        if (_services.Catalog.Find(Name.Id) is not { } segments)
+        if (_node.Catalog.Find(Name.Id) is not { } segments)
             return null;
         return _chain is { } known && ReferenceEquals(known.Segments, segments) && ReferenceEquals(known.History, history)
             ? known
-            : _chain = new(segments, history, _services.Rules);
+            : _chain = new(segments, history, _node.Rules);
     }
 
     internal SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
@@ -209,7 +207,7 @@ public sealed class RemoteLog : IRemoteLog
                     return null;
             }
 
-            if (!_services.Rules.SeeksAbortsInLaterSegments)
+            if (!_node.Rules.SeeksAbortsInLaterSegments)
                 return null;
         }
 
@@ -250,7 +248,7 @@ public sealed class RemoteLog : IRemoteLog
     private async Task AwaitQuotaAsync(LookupClient? user, CancellationToken cancellation)
     {
         while (user?.IsThrottled() == true && !Replica.IsClosed)
-            await Task.Delay(QuotaPollInterval, _services.Time, cancellation);
+            await _node.PauseAsync(QuotaPollMs, cancellation);
     }
 
     /// <summary>
@@ -291,10 +289,10 @@ public sealed class RemoteLog : IRemoteLog
         Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch
     )
     {
-        var segments = await _services.Catalog.RefreshAsync(Name.Id);
+        var segments = await _node.Catalog.RefreshAsync(Name.Id);
         var ends = new Dictionary<LeaderEpoch, OffsetAndEpoch>();
         RemoteSegment? lost = null;
-        var candidates = segments.ById.Values.Where(segment => _services.Rules.Counts(segment) && segment.EndOffset >= offsetMin);
+        var candidates = segments.ById.Values.Where(segment => _node.Rules.Counts(segment) && segment.EndOffset >= offsetMin);
         foreach (var segment in candidates.OrderBy(segment => prefersLatest ? -segment.EndOffset : segment.EndOffset))
         {
             // Only a segment that the leader's log has to its end shows the state of that log.
@@ -309,7 +307,7 @@ public sealed class RemoteLog : IRemoteLog
             }
             catch (IOException e) when (isRequired && e.InnerException is FileNotFoundException)
             {
-                await _services.Identity.RequireAsync();
+                await _node.Identity.RequireAsync();
                 lost = segment.StartOffset < offsetMin ? segment : lost;
             }
         }
@@ -318,23 +316,7 @@ public sealed class RemoteLog : IRemoteLog
             return null;
 
         // Maintenance restores the earlier epochs from the segment metadata.
-        _services.Logger.LogTieringFailed(
-            Name,
-            $"this replica starts at offset {offsetMin} without producer state, whose objects are lost"
-        );
+        _node.Logger.LogTieringFailed(Name, $"this replica starts at offset {offsetMin} without producer state, whose objects are lost");
         return new(offsetMin, [.. lost.Epochs.Where(entry => entry.StartOffset < offsetMin)], []);
     }
 }
-
-/// <summary>The services shared by all tiered logs of a node.</summary>
-public sealed record TieringServices(
-    NodeId Self,
-    Bucket Bucket,
-    StoreIdentity Identity,
-    SegmentCatalog Catalog,
-    DownloadCache Cache,
-    TieringRules Rules,
-    TimeProvider Time,
-    ClusterClock Clock,
-    ILogger Logger
-);

@@ -32,9 +32,11 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
 
     /// <summary>Returns the partition whose leader coordinates a key; null if the system topic does not exist yet.</summary>
     public TopicPartition? ShardOf(SystemTopic kind, string key) =>
-        replication.Image.FindTopic(kind.Name) is { } topic
-            ? new TopicPartition(kind.Name, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
-            : null;
+        replication.Image.FindTopic(kind.Name) is { } topic ? ShardOf(topic, key) : null;
+
+    /// <summary>Returns the partition of a coordinator topic that stores a key.</summary>
+    public static TopicPartition ShardOf(TopicImage topic, string key) =>
+        new(topic.Name, KeyPartitioner.PartitionOf(key, topic.Partitions.Count));
 
     /// <summary>
     /// Calls each leader once with its partitions, concurrently, and returns all their results. Partitions whose leader is unknown or does

@@ -1,19 +1,10 @@
-using LogCluster.Backup.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
-using LogCluster.DeliveryEngine.Exchanges;
-using LogCluster.DeliveryEngine.Queues;
-using LogCluster.KafkaApi.Gateway;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Runtime;
-using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
-using LogCluster.RocketMq.Runtime;
-using LogCluster.SchemaRegistry.Log;
-using LogCluster.Standby.Runtime;
 using LogCluster.StateMachines;
-using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Parts;
 
@@ -53,36 +44,9 @@ internal sealed record NodeProbe
     /// <summary>Replaces the log that a group, transaction or share coordinator writes to.</summary>
     public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
 
-    /// <summary>Injects bugs into share partitions.</summary>
-    public QueueRules Queues { get; init; } = QueueRules.Default;
-
-    /// <summary>Injects bugs into exchanges.</summary>
-    public ExchangeRules Exchanges { get; init; } = ExchangeRules.Default;
-
-    /// <summary>Injects bugs into the gateway.</summary>
-    public GatewayFailpoints Gateway { get; init; } = GatewayFailpoints.None;
-
-    /// <summary>Injects bugs into AMQP.</summary>
-    public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.None;
-
-    /// <summary>Injects bugs into the RocketMQ protocol.</summary>
-    public RocketMqFailpoints RocketMq { get; init; } = RocketMqFailpoints.None;
-
-    /// <summary>Injects bugs into the schema registry.</summary>
-    public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.None;
-
-    /// <summary>Injects bugs into tiered storage.</summary>
-    public TieringRules Tiering { get; init; } = TieringRules.Default;
-
     /// <summary>Injects bugs into the node layer.</summary>
     public NodeFailpoints Node { get; init; } = NodeFailpoints.None;
 
-    /// <summary>Injects bugs into backups.</summary>
-    public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
-
-    /// <summary>Injects bugs into a standby and its source.</summary>
-    public StandbyFailpoints Standby { get; init; } = StandbyFailpoints.None;
-
-    /// <summary>The values that modules look up by type.</summary>
-    public IReadOnlyList<object> ForModules => [Queues, Exchanges, Gateway, Amqp, RocketMq, Registry, Tiering, Backup, Standby];
+    /// <summary>The failpoints and safety rules of features. A module uses the first value of its type, or else its default.</summary>
+    public IReadOnlyList<object> Injected { get; init; } = [];
 }

@@ -4,9 +4,11 @@ using LogCluster.Standby.Runtime;
 namespace LogCluster.Standby.Promoting;
 
 /// <summary>Reports whether a failover would succeed now, by assessing and planning as the promotion does. It changes nothing.</summary>
-internal sealed class Readiness(StandbyContext node, StandbyState state, PointStore store)
+internal sealed class ReadinessCheck(StandbyContext node, StandbyState state, PointStore store)
 {
-    /// <summary>Describes the standby. Throws <see cref="IOException"/> if the sync point or the AMQP topology cannot be read.</summary>
+    /// <summary>
+    /// Describes the standby. Throws <see cref="RetryLaterException"/> if the sync point or the AMQP topology cannot be read.
+    /// </summary>
     /// <param name="latest">The newest point from the source, which may not be stored yet.</param>
     public async Task<(StandbyReport Report, Assessment Assessment)> CheckAsync(IndexedPoint? latest = null)
     {
@@ -44,7 +46,7 @@ internal sealed class Readiness(StandbyContext node, StandbyState state, PointSt
 
     private bool IsWritable(TopicImage topic, PartitionImage partition) =>
         node.Image.LeaderForClients(partition) != NodeId.None
-        && partition.InSyncReplicas.Length >= new MinInSync(node.Image, node.Backup.Config, topic.Name).RequiredOf(partition);
+        && partition.InSyncReplicas.Length >= new MinInSync(node.Image, node.Config, topic.Name).RequiredOf(partition);
 
     private async Task AddPointAsync(StandbyReport report, Assessment assessment, IndexedPoint stored)
     {
@@ -59,7 +61,7 @@ internal sealed class Readiness(StandbyContext node, StandbyState state, PointSt
         report.Notes.AddRange(checks.FindNotes());
         if (stored.Sync.Point.Definitions is [])
             return;
-        var topology = await Definitions.FindTopologyAsync(node.Backup);
+        var topology = await Definitions.FindTopologyAsync(node);
         var definitions = new StaleTopology(node, state, PromotionPlanner.Plan(node, assessment), topology);
         report.Problems.AddRange(definitions.FindConflicts());
         if (!definitions.HasRoom())

@@ -11,7 +11,7 @@ using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Segments;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.Tiering;
 
 /// <summary>
 /// Prevents a node without an object store from opening logs whose oldest segments are in tiered storage (KIP-405). It would serve only
@@ -140,7 +140,7 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
         try
         {
             // Opened as the only copy, so that damage is left to the regular recovery, which reports it.
-            var options = new LogOpenOptions { IsOnlyCopy = true, WallClockMs = runtime.WallClockMs };
+            var options = new LogOpenOptions { IsOnlyCopy = true, WallClockMs = runtime.TimestampMs };
             using var log = PartitionLog.Open(_disk, directory, partition, LogConfig.Default, options);
             return StoppedMetadata.Read(log, SnapshotStore.Open(_disk, directory, new QuorumRecords()));
         }

@@ -1,22 +1,17 @@
 using System.Diagnostics.Metrics;
-using LogCluster.Core;
-using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
+using LogCluster.Backup;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Modules;
-using LogCluster.Protocol;
-using LogCluster.Protocol.Rpc;
-using LogCluster.Standby;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.Standby;
 
 /// <summary>The module that lets a cluster be a standby, or the source of one. It shares the backup's memory pool.</summary>
-internal sealed class StandbyModule : INodeModule
+public sealed class StandbyModule : INodeModule
 {
     public void Install(ModuleHost host)
     {
         var backup = host.Parts.Require<BackupPart>();
-        var service = new Lazy<StandbyService>(() => new(host, backup.Service));
+        var service = new Lazy<StandbyService>(() => new(host, backup.Service.Context));
         host.Parts.Add(new StandbyPart(host, service));
         new StandbyHandlers(host.Services, backup.Handlers, () => service.Value).Register();
         host.AddControllerCall(RpcCalls.AlterStandby, (controller, request) =>

@@ -12,13 +12,11 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
-using LogCluster.SchemaRegistry;
-using LogCluster.SchemaRegistry.Log;
 
-namespace LogCluster.Broker.Modules;
+namespace LogCluster.SchemaRegistry;
 
 /// <summary>The module for the schema registry and for schema validation of produced records.</summary>
-internal sealed class SchemaRegistryModule : INodeModule
+public sealed class SchemaRegistryModule : INodeModule
 {
     public IReadOnlyList<ListenerKind> Listeners { get; } =
     [
@@ -44,39 +42,14 @@ internal sealed class SchemaRegistryModule : INodeModule
 
     private static bool IsEnabled(NodeConfig config) => config.SchemaRegistryListener is { Length: > 0 };
 
-    private static RegistryService Build(ModuleHost host, MemoryBudget memory)
-    {
-        var (node, services) = (host.Node, host.Services);
-        var context = new RegistryContext(
-            node.Config,
-            node.Live,
-            node.Runtime,
-            services.Metadata,
-            node.Partitions,
-            services.Authorizer,
-            services.Quotas,
-            services.Topics,
-            services.Controller,
-            services.Groups,
-            services.Gate,
-            host.OpenRouter("schema-reads"),
-            host.OpenRouter("schema-calls", RpcCalls.ForwardToRegistry.Timeout),
-            services.ClusterId,
-            services.Settings.MakesItsOwnCluster
-        )
-        {
-            Memory = memory,
-            Failpoints = node.InjectedOr(RegistryFailpoints.None),
-        };
-        return new(context, node.Meter);
-    }
+    private static RegistryService Build(ModuleHost host, MemoryBudget memory) => new(new(host, memory));
 }
 
 /// <summary>
 /// Hosts a node's schema registry. It is built only if it is enabled, or if a topic requires schemas, which an external registry may write.
 /// Thread-safe.
 /// </summary>
-internal sealed class SchemaRegistryPart(PartEnvironment node, Lazy<RegistryService> registry, bool isEnabled) : INodePart, ISchemaGuard
+public sealed class SchemaRegistryPart(PartEnvironment node, Lazy<RegistryService> registry, bool isEnabled) : INodePart, ISchemaGuard
 {
     public RegistryService Built => registry.Value;
 

@@ -8,7 +8,7 @@ using LogCluster.RocketMq.Wire;
 namespace LogCluster.RocketMq.Groups;
 
 /// <summary>Forwards authorized group commands to the group coordinator, and serves them there. Thread-safe.</summary>
-internal sealed class CoordinatorCalls(RocketMqContext node)
+internal sealed class GroupCommands(RocketMqContext node)
 {
     public void Register()
     {
@@ -39,15 +39,15 @@ internal sealed class CoordinatorCalls(RocketMqContext node)
     /// <summary>Calls the coordinator once. Returns null if it is unreachable.</summary>
     public async Task<T?> TryCallAsync<T>(string group, IMessage call)
         where T : class =>
-        await node.Services.OffsetsTopic.FindOrCreateAsync() is { Partitions: var shards }
-            ? await node.Links.CallAsync<T>(shards[KeyPartitioner.PartitionOf(group, shards.Count)].Leader, call)
+        await node.Services.OffsetsTopic.FindOrCreateAsync() is not null
+            ? await node.Links.CallAsync<T>(node.Cluster.CoordinatorOf(SystemTopic.Offsets, group), call)
             : null;
 
     /// <summary>Calls the coordinator with retries. Throws <see cref="RemotingException"/> for an error.</summary>
     public async Task<T> CallAsync<T>(string group, IMessage call, Func<T, ErrorCode> errorOf, int retryMs = RocketMqContext.RetryMs)
         where T : class
     {
-        var response = await node.RetryAsync(() => TryCallAsync<T>(group, call), ErrorOf, retryMs);
+        var response = await node.RetryRequestAsync(() => TryCallAsync<T>(group, call), ErrorOf, retryMs);
         RemotingException.ThrowIfFailed(ErrorOf(response), $"use the group {Names.WireGroup(group)}");
         return response!;
 
@@ -82,7 +82,7 @@ internal sealed class CoordinatorCalls(RocketMqContext node)
     /// <summary>Lists the RocketMQ groups that the caller may see. Fails if any coordinator is unavailable.</summary>
     public async Task<List<string>> ListAsync(Request request, string? topic = null)
     {
-        var lists = await node.RetryAsync(() => Coordinators().Select(ListOneAsync).InOrderAsync(), FirstError);
+        var lists = await node.RetryRequestAsync(() => Coordinators().Select(ListOneAsync).InOrderAsync(), FirstError);
         RemotingException.ThrowIfFailed(FirstError(lists), "list the groups of all coordinators");
         return [.. lists.SelectMany(list => list.Groups).Distinct(StringComparer.Ordinal).Where(group => request.Access.ListsGroup(group))];
 
