@@ -167,15 +167,6 @@ public sealed class BackupArchive(BackupRepository repository, string id)
 /// <summary>A restore point with its object name. <see cref="BackupArchive.FindSignatureFault"/> authenticates it.</summary>
 public sealed record StoredPoint(RestorePointName Name, RestorePoint Point)
 {
-    /// <summary>
-    /// Why this restore point must not be restored, verified or continued, as a clause; null if its format is supported. The older format
-    /// has no signature, and may contain partial transactions. The garbage collector still retains its objects until it expires.
-    /// </summary>
-    public string? FormatFault =>
-        Point.Writer.Length == 0
-            ? $"restore point {PointHistory.Show(Name.TimeMs)} has the unsupported format of an unfinalized 0.11.0 or an older version"
-            : null;
-
     internal ReadOnlyMemory<byte> Signed { get; init; }
 
     internal ReadOnlyMemory<byte> Signature { get; init; }

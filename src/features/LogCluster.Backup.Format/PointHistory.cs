@@ -29,14 +29,9 @@ public static class PointHistory
                     BackupId = archive.Id,
                     TimeMs = name.TimeMs,
                     IsPinned = pinned.Contains(name.TimeMs),
-                    Note = string.Join(
-                        ". ",
-                        notes[name.TimeMs].Concat(IsUnsupported(name) ? ["Only LogCluster 0.11.0 can restore it"] : [])
-                    ),
+                    Note = string.Join(". ", notes[name.TimeMs].Concat(OlderPointFormat.NotesOf(name, stored))),
                 })
             );
-
-            bool IsUnsupported(RestorePointName name) => stored?.FormatFault is not null || name.Round.Epoch < newest.PinnedFromEpoch;
         }
 
         return rows is [] && backupId.Length > 0 ? throw new InvalidDataException($"{repository} has no backup {backupId}") : rows;

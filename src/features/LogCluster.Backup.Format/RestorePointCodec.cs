@@ -5,7 +5,8 @@ namespace LogCluster.Backup.Format;
 
 /// <summary>
 /// Encodes a restore point or an index: a magic number, the payload length and CRC-32C (big-endian), then the payload. After "LCB1", for an
-/// index, the payload is the gzipped message. After "LCB2", for a restore point, a signature follows; it is zero without a key.
+/// index or an <see cref="OlderPointFormat"/>, the payload is the gzipped message. After "LCB2", for a restore point, a signature follows;
+/// it is zero without a key.
 /// </summary>
 internal static class RestorePointCodec
 {

@@ -141,12 +141,6 @@ internal sealed class BackupService
         try
         {
             var backups = await repository.ListAsync("");
-            if (_backups.Epoch?.Address != address && backups.Contains($"{_node.BackupId}/"))
-            {
-                var archive = new BackupArchive(repository, _node.BackupId);
-                BackupEpoch.RequireContinuable(await archive.ReadFirstAsync(Enumerable.Reverse(await archive.ListPointsAsync())));
-            }
-
             // A full repository must still accept a shorter retention.
             if (address != _node.Address && !(request.RetentionMs > 0 && backups.Contains($"{_node.BackupId}/")))
             {

@@ -36,14 +36,6 @@ public static class AmqpAclNames
     /// <summary>Returns the ACL name of a queue or exchange. An empty name yields the virtual host's unique prefix.</summary>
     public static string Of(string virtualHost, string name = "") => $"{Start}{Escape(virtualHost)}:{name}";
 
-    /// <summary>
-    /// Returns whether an ACL stores an AMQP permission or tag in the unsupported format of a 0.11.0 cluster that was never finalized.
-    /// </summary>
-    public static bool IsUnconvertedPermission(Acl acl) =>
-        Includes(acl)
-        && acl is { Permission: PermissionType.Allow, Operation: AclOperation.Describe, Pattern: PatternType.Literal }
-        && acl.Name.Split(':') is ["amqp", _, ""] or ["amqp-tag" or "amqp-installed", ..];
-
     private static string Escape(string virtualHost) =>
         virtualHost.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
 }

@@ -44,10 +44,10 @@ public static class SupportedFeatures
 /// <summary>The level of <see cref="SupportedFeatures.Own"/> that each release introduced.</summary>
 public enum ReleaseLevel : short
 {
-    /// <summary>A cluster that Apache Kafka created, until its last node is migrated.</summary>
+    /// <summary>A cluster that Apache Kafka or release 0.9 created, until its last node is migrated.</summary>
     None = 0,
 
-    /// <summary>Release 0.11, the oldest that can be upgraded. A node refuses a cluster at level 1.</summary>
+    /// <summary>Release 0.11. The controller migrates a cluster with a lower level to this one.</summary>
     V011 = 2,
 
     /// <summary>Release 0.12, which adds the exchanges and groups of RocketMQ clients.</summary>

@@ -64,7 +64,7 @@ internal static class Program
         if (dev is not null)
             dev = dev with
             {
-                HasRabbitLogins = RabbitImage.HasAddedLogins(config),
+                HasRabbitLogins = config.UsesRabbitSecurityDefaults,
                 HasUsualConsole = dev.SettingsOf(1).Contains($"{NodeConsole.ListenerKey}={config.ConsoleListener}", StringComparer.Ordinal),
             };
         if (logging is not null)

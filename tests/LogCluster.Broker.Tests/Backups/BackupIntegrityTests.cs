@@ -106,45 +106,45 @@ public sealed class BackupIntegrityTests
         Assert.Equal([18, 2], ids.CountBy(id => id, StringComparer.Ordinal).Select(same => same.Value));
     }
 
-    [Fact]
-    public void A_backup_in_the_older_format_is_neither_restored_nor_continued_nor_changed()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_restore_point_in_the_older_format_is_rejected_after_a_signed_one(bool allowsUnauthenticated)
     {
-        using var cluster = WithRecords();
-        Tamper(cluster, (archive, name) => RewriteInOlderFormatAsync(cluster, archive, name));
-        var before = cluster.Bucket.Objects.ToList();
-        cluster.RestartWith(new());
-        cluster.Run(1, async connection =>
+        using var cluster = WithRecords(("logcluster.backup.key", "a key of the operator"));
+        cluster.Run(() => cluster.BackUpAsync());
+        var forgedMs = 0L;
+        Tamper(cluster, (archive, name) =>
         {
-            await cluster.Delay(TimeSpan.FromMinutes(1));
-            Assert.Contains("first run logctl cluster finalize", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
-            await connection.ExpectRefusalAsync(TopicNamed(Name, "copy"), "first restore it with LogCluster 0.11.0");
-            Assert.Contains("0.11.0", (await cluster.OperateAsync(RpcCalls.ListRestorePoints)).Points[^1].Note, StringComparison.Ordinal);
-            var start = await connection.TryAsync(RpcCalls.StartBackup, new() { Address = Address });
-            Assert.Contains("unsupported format", start.ErrorMessage, StringComparison.Ordinal);
-            Assert.Equal(before, cluster.Bucket.Objects);
-
-            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = $"{Address}-new" });
-            await cluster.BackUpAsync();
-            await cluster.RestoreAsync(TopicNamed(Name, "copy"));
+            forgedMs = name.TimeMs;
+            return RewriteInOlderFormatAsync(cluster, archive, name);
         });
+        var request = TopicNamed(Name, "copy", forgedMs);
+        request.AllowsUnauthenticated = allowsUnauthenticated;
+
+        cluster.Run(1, connection => connection.ExpectRefusalAsync(request, "it may be forged"));
     }
 
     [Fact]
-    public void A_backup_continues_if_only_earlier_restore_points_have_the_older_format()
+    public void A_backup_in_the_older_format_is_restored_with_a_warning_and_continued()
     {
         using var cluster = WithRecords();
         var oldMs = 0L;
-        Tamper(cluster, (archive, name) =>
+        Tamper(cluster, async (archive, newest) =>
         {
-            oldMs = name.TimeMs;
-            return RewriteInOlderFormatAsync(cluster, archive, name);
+            oldMs = newest.TimeMs;
+            foreach (var name in await archive.ListPointsAsync())
+                await RewriteInOlderFormatAsync(cluster, archive, name);
         });
-        cluster.Run(() => cluster.BackUpAsync());
         cluster.RestartWith(new());
-        cluster.Run(1, async connection =>
+        cluster.Run(async () =>
         {
             await cluster.BackUpAsync();
-            await connection.ExpectRefusalAsync(TopicNamed(Name, "copy", oldMs), "unsupported format");
+            var listed = (await cluster.OperateAsync(RpcCalls.ListRestorePoints)).Points;
+            Assert.Equal(("Unsigned format of release 0.10.0", ""), (listed[0].Note, listed[^1].Note));
+            var old = await cluster.RestoreAsync(TopicNamed(Name, "old", oldMs));
+            Assert.Equal(3, old.Items[0].Offsets);
+            Assert.Contains(old.Notes, note => note.Contains("may contain part of a transaction", StringComparison.Ordinal));
             Assert.Equal(3, (await cluster.RestoreAsync(TopicNamed(Name, "copy"))).Items[0].Offsets);
             Assert.Equal(0, (await cluster.StatusAsync()).MissingCount);
         });

@@ -15,7 +15,7 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
-/// <summary>The level of <c>logcluster.version</c> in a cluster that Apache Kafka created.</summary>
+/// <summary>The level of <c>logcluster.version</c> in a cluster that Apache Kafka or a release before 0.11.0 created.</summary>
 public sealed class MigrationLevelTests
 {
     private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(15);
@@ -104,24 +104,52 @@ public sealed class MigrationLevelTests
         );
     }
 
-    [Fact]
-    public void Unconverted_permissions_stay_unchanged_and_prevent_the_raise()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_stopped_cluster_of_an_older_release_converts_its_permissions_despite_crashes(short level)
     {
-        using var cluster = TestCluster.Combined(1, AmqpNodes.Listener);
-        var acl = AclRequests.Allow(AclOperation.Describe, Resource.Topic("amqp:/:"), "shop");
-        StopAndAppend(cluster, 1, MetadataLogs.OwnLevel(0), AclImage.RecordOf(new(1_000), acl));
-        cluster.Start(1);
-        cluster.Run(1, async connection =>
+        using var cluster = new TestCluster(["broker,controller", "broker,controller", "controller", "broker"]);
+        Acl[] acls =
+        [
+            AclRequests.Allow(AclOperation.Describe, Resource.Topic("amqp:/:"), "shop"),
+            AclRequests.Allow(AclOperation.Read, Resource.Topic("amqp:/:jobs"), "shop"),
+            AclRequests.Allow(AclOperation.Read, Resource.Topic("orders"), "shop"),
+        ];
+        int[] ids = [1, 2, 3, 4];
+        StopAndAppend(
+            cluster,
+            ids.Length,
+            [MetadataLogs.OwnLevel(level), .. acls.Select((acl, index) => AclImage.RecordOf(new(1_000 + (ulong)index), acl))]
+        );
+
+        // Each start runs a little longer, so that the crashes cover the election, the conversion and its replication.
+        for (var runMs = 1; runMs < 3_000; runMs += 1 + (runMs / 2))
         {
-            await cluster.Delay(SettleTime);
-            var raise = new UpdateFeaturesRequest
-            {
-                FeatureUpdates = [new() { Feature = SupportedFeatures.Own.Name, MaxVersionLevel = 2 }],
-            };
-            string?[] errors = [(await connection.CallAsync(raise, version: 1)).ErrorMessage, await SetLimitAsync(connection)];
-            Assert.All(errors, error => Assert.Contains("first convert them on LogCluster 0.11.0", error, StringComparison.Ordinal));
-        });
-        Assert.Equal([acl], cluster.Image.Acls.ById.Values);
+            Array.ForEach(ids, id => cluster.Begin(id));
+            cluster.World.RunFor(TimeSpan.FromMilliseconds(runMs));
+            Array.ForEach(ids, id => cluster.Kill(id));
+        }
+
+        cluster.World.RunUntil(Task.WhenAll(ids.Select(cluster.Begin)), 4 * SettleTime, "The start");
+        cluster.World.RunFor(SettleTime);
+
+        Assert.Equal((short)ReleaseLevel.V011, cluster.Image.OwnLevel);
+        Assert.Equal([acls[^1]], cluster.Image.Acls.ById.Values);
+        Assert.Equal(["^jobs$", "^$", "^$"], cluster.Image.Acls.Catalog.Find(new(CatalogKind.Permission, "shop", "/"))!.Values);
+        cluster.Run(4, connection => connection.CreateTopicAsync("t"));
+        Assert.Empty(cluster.Failures);
+    }
+
+    [Fact]
+    public void A_cluster_at_level_1_opens_without_a_lost_node()
+    {
+        using var cluster = TestCluster.Combined(3);
+        StopAndAppend(cluster, 3, MetadataLogs.OwnLevel(1));
+
+        cluster.World.RunUntil(Task.WhenAll(cluster.Begin(1), cluster.Begin(2)), 4 * SettleTime, "The start");
+
+        Assert.Equal((short)ReleaseLevel.V011, cluster.Image.OwnLevel);
     }
 
     /// <summary>Changes the catalog, and returns the response body, which is empty after a success.</summary>

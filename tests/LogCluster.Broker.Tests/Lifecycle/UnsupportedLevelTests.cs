@@ -22,7 +22,6 @@ public sealed class UnsupportedLevelTests
     [InlineData(3, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
     [InlineData(1, "metadata.version", 6, "metadata.version 6 (this node: 33)")]
     [InlineData(1, "share.version", 3, "share.version 3 (this node: 2)")]
-    [InlineData(1, "logcluster.version", 1, "finalize that upgrade first")]
     [InlineData(1, "logcluster.version", 99, "install the newer version")]
     public void A_voter_stops_before_it_writes(int count, string feature, short level, string named)
     {
@@ -44,18 +43,9 @@ public sealed class UnsupportedLevelTests
         Assert.Contains($"downgrade --feature {feature}={level - 1}", failure.Message, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public void The_nodes_of_an_unfinalized_cluster_name_the_step_to_take_first()
-    {
-        using var cluster = StoppedCluster(3, ("logcluster.version", 1));
-        var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
-        var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
-        Assert.Contains("logctl cluster finalize", failure.Message, StringComparison.Ordinal);
-    }
-
     /// <summary>A broker opens, truncates and deletes its partition logs when it applies an image.</summary>
     [Fact]
-    public void A_broker_applies_no_metadata_of_an_unfinalized_cluster()
+    public void A_broker_applies_no_metadata_before_its_migration()
     {
         var (self, incarnation) = (new NodeId(1), new Uuid(7));
         var published = new List<short>();

@@ -46,7 +46,7 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     {
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
-        copy.Write("journal-00000000000000000001", "");
+        copy.Write("journal-00000000000000000001-7", "");
         (await new Logctl().RunAsync($"log repair {Path.Combine(copy.Path, "plain-0")} --execute")).Failed(
             1,
             "Start the node, which restores them"

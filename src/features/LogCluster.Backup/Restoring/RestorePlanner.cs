@@ -36,7 +36,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         plan.AddDifferences(selector.Differences);
-        planner.Authenticate();
+        planner.Authenticate(selector.Key);
         planner.PlanTopicsAndQueues();
         planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));
         await new SubscriberPause(node, steps, plan).PlanAsync();
@@ -55,9 +55,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         return (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
     }
 
-    private void Authenticate()
+    private void Authenticate(string key)
     {
-        plan.Key = Request.Key.Length > 0 ? Request.Key : node.Config.BackupKey ?? "";
+        plan.Key = key;
         if ((plan.Key.Length == 0 ? "no key was given" : plan.Archive.FindSignatureFault(Selection.Stored, plan.Key)) is not { } fault)
             return;
         if (plan.Key.Length > 0 && !Request.AllowsUnauthenticated)

@@ -1,4 +1,5 @@
 using LogCluster.Backup.Runtime;
+using LogCluster.Metadata.Migrations;
 using static LogCluster.Backup.Format.PointHistory;
 using static LogCluster.Protocol.RestorePoint;
 
@@ -20,6 +21,9 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
 
     public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
 
+    /// <summary>The key that authenticates the restore point, and decrypts its credentials; empty if there is none.</summary>
+    public string Key { get; } = request.Key.Length > 0 ? request.Key : node.Config.BackupKey ?? "";
+
     /// <summary>Builds the <c>restore.source</c> value, which lets a repeated restore recognize the topics that it created.</summary>
     public static string SourceOf(BackupArchive archive, RestorePoint point, SavedTopic topic) =>
         $"{new RestoreOrigin(archive.Id, point.TimeMs, topic.Id)}";
@@ -32,11 +36,9 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
             selection = finished;
         else
             RequireUnambiguous(selection);
-        return selection.Stored.FormatFault is { } fault
-            ? throw new PermanentFailureException(
-                $"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster"
-            )
-            : (archive, selection);
+        if (await OlderPointFormat.CheckAsync(archive, selection.Stored) is { } warning)
+            notes.Add(warning);
+        return (archive, selection);
     }
 
     /// <summary>
@@ -266,10 +268,14 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
         var damage = new List<string>();
         var found = await archive.ReadFirstAsync(RestorePointName.AtOrBefore(_names.TakeWhile(name => name != before), atMs), damage);
         Differences.AddRange(damage.Select(problem => $"A newer restore point is skipped: {problem}."));
-        return new(
-            request,
-            found
-                ?? throw new PermanentFailureException(damage.FirstOrDefault($"the oldest restore point is from {Show(_names[0].TimeMs)}"))
-        );
+        if (found is null)
+            throw new PermanentFailureException(damage.FirstOrDefault($"the oldest restore point is from {Show(_names[0].TimeMs)}"));
+        if (OlderPointFormat.IsUsedBy(found.Point))
+        {
+            var credentials = SavedMetadata.CredentialsOf(found.Point, Key) ?? [];
+            RestorePointMigration.Apply(found.Point, credentials, SavedMetadata.HashOf, node.Image, node.Config);
+        }
+
+        return new(request, found);
     }
 }

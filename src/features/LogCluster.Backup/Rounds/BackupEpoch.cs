@@ -97,7 +97,6 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             point = newest?.Point ?? new();
         }
 
-        RequireContinuable(newest);
         if (writer.IsForeign(point))
         {
             await ChooseIdAsync();
@@ -129,16 +128,6 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         return epoch;
 
         Task ChooseIdAsync() => node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
-    }
-
-    /// <summary>Throws <see cref="PermanentFailureException"/> if a backup ends with a restore point in an unsupported format.</summary>
-    public static void RequireContinuable(StoredPoint? newest)
-    {
-        if (newest?.FormatFault is { } fault)
-            throw new PermanentFailureException(
-                $"{fault}; first run logctl cluster finalize --execute and logctl backup now on LogCluster 0.11.0, "
-                    + "or use another repository: logctl backup start ADDRESS"
-            );
     }
 
     /// <summary>

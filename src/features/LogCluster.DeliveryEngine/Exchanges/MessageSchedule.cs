@@ -122,7 +122,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         state.Prepared += counted >= MessageState.Prepared ? change : 0;
         state.InDoubt += counted >= MessageState.InDoubt ? change : 0;
         state.Abandoned += counted == MessageState.Abandoned ? change : 0;
-        // An older node drops these two counts, but keeps the messages.
+        // A state from an older release lacks these two counts, but has the messages.
         if (message.Standing == (sbyte)CronAuthorization.Suspended)
             state.SuspendedCrons = Math.Max(0, state.SuspendedCrons + change);
         if (message.Standing == (sbyte)CronAuthorization.Ownerless)

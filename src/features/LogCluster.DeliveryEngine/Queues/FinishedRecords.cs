@@ -21,7 +21,7 @@ public sealed class FinishedRecords : IFinishedRecords
 
     /// <summary>Creates the set from a share state summary.</summary>
     /// <param name="summary">
-    /// The state summary. Older coordinators omit the <see cref="QueueOutline"/>, in which case the finished ranges are unknown.
+    /// The state summary. Kafka coordinators omit the <see cref="QueueOutline"/>, in which case the finished ranges are unknown.
     /// </param>
     public FinishedRecords(ShareState summary, IMessageFormat format)
     {

@@ -277,7 +277,7 @@ internal sealed partial class UpstreamConnection : IDisposable
     private static string ReasonOf(ErrorCode refusal) =>
         refusal switch
         {
-            ErrorCode.None => "it runs Kafka or an older LogCluster",
+            ErrorCode.None => "it runs Apache Kafka",
             ErrorCode.ClusterAuthorizationFailed => "this node lacks CLUSTER_ACTION, or the two have different inter-broker listeners",
             ErrorCode.RebootstrapRequired => "another node responds at its address",
             _ => $"it responds with {refusal}",

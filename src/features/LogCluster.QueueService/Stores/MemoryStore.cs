@@ -168,7 +168,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     public int Append(NodeId from, QueueAppend batch)
     {
         var last = _lastBatches.GetValueOrDefault(from);
-        if (batch.Writer.IsZero || batch.Writer != last.Writer || batch.Sequence > last.Sequence)
+        if (batch.Writer != last.Writer || batch.Sequence > last.Sequence)
             _lastBatches[from] = last = (batch.Writer, batch.Sequence, Append(batch.Contents));
         return last.TakenCount;
     }

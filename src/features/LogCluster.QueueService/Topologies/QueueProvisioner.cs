@@ -39,7 +39,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             return null;
         if (await node.Services.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
             return null;
-        await MakeStatesDurableAsync();
+        if (!await MakeStatesDurableAsync())
+            return null;
         if (
             queue.Record.OwnsTopic
             && FindOwnTopic(queue) is null
@@ -67,7 +68,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// Enables flushing of the share state topic, unless the operator has set a policy. Otherwise a power failure could lose a delivery
     /// mark, and redeliveries would lack the redelivered flag. Returns false if the caller must retry.
     /// </summary>
-    public async Task<bool> MakeStatesDurableAsync()
+    private async Task<bool> MakeStatesDurableAsync()
     {
         var states = ConfigResource.Topic(SystemTopic.ShareState.Name);
         if (node.Image.FindTopic(states.Name) is null || node.Image.ConfigsOf(states).ContainsKey(FlushKey))

@@ -127,23 +127,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
                 )
             )
             .InOrderAsync();
-        return await ChangeAsync(_ => null, _ => null) is not null && await TryUpgradeStatesAsync() && due.Count == 0;
-    }
-
-    /// <summary>
-    /// Enables share state flushing for queues that an older release created without it. Returns false if the caller must retry.
-    /// </summary>
-    private async Task<bool> TryUpgradeStatesAsync()
-    {
-        try
-        {
-            var queue = await RunAsync(machine => machine.State.Queues.FirstOrDefault(queue => !queue.IsInMemory));
-            return queue is null || await _provisioner.MakeStatesDurableAsync();
-        }
-        catch (Exception e) when (e.IsControllerFault())
-        {
-            return false;
-        }
+        return await ChangeAsync(_ => null, _ => null) is not null && due.Count == 0;
     }
 
     /// <summary>Runs a command and the provisioning and cleanup that it requires. Returns null on timeout or loss of leadership.</summary>

@@ -65,7 +65,7 @@ internal class InSyncRules : DivergenceRules
     public virtual long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => sentAfterMs;
 
     /// <summary>
-    /// Returns the compaction mark that a leader sends to its followers. Null omits the mark, as Kafka and release 0.11.0 do.
+    /// Returns the compaction mark that a leader sends to its followers. Null omits the mark, as Kafka does.
     /// </summary>
     public virtual CompactionMark? ReportedMark(CompactionMark? mark) => mark;
 

@@ -12,7 +12,7 @@ public sealed record CompactionMark(long EndOffset, long Id)
     public static CompactionMark None { get; } = new(0, 0);
 
     /// <summary>
-    /// Creates a compaction mark from the fields of a response. Returns null if they are absent, as in responses from Kafka and 0.11.0.
+    /// Creates a compaction mark from the fields of a response. Returns null if they are absent, as in responses from Kafka.
     /// </summary>
     public static CompactionMark? FromWire(long endOffset, long id) => endOffset < 0 ? null : new(endOffset, id);
 

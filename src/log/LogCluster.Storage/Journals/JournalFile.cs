@@ -11,9 +11,6 @@ internal sealed class JournalFile(string path)
     private const int FrameDigits = 20;
     public const string Prefix = "journal-";
 
-    /// <summary>"LCJ1": the sync marker of files from earlier builds, whose names have none.</summary>
-    private const string FixedSyncMarker = "1279478321";
-
     private readonly Dictionary<IJournaledLog, long> _ends = [];
 
     public string Path => path;
@@ -64,8 +61,7 @@ internal sealed class JournalFile(string path)
         foreach (var name in disk.ListFiles(directory).Where(name => name.StartsWith(Prefix, StringComparison.Ordinal)))
         {
             if (
-                name.AsSpan().Count('-') <= 2
-                && $"{name}-{FixedSyncMarker}".Split('-') is [_, { Length: FrameDigits } frameText, var markerText, ..]
+                name.Split('-') is [_, { Length: FrameDigits } frameText, var markerText]
                 && long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame)
                 && int.TryParse(markerText, NumberStyles.None, CultureInfo.InvariantCulture, out var syncMarker)
             )

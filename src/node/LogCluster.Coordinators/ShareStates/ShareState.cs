@@ -51,7 +51,7 @@ public interface IShareStates
     Task<ErrorCode> WriteAsync(ShareKey key, ShareState change);
 
     /// <summary>Reads a share partition's state without its ranges; <see cref="ShareState.None"/> if no state exists.</summary>
-    /// <param name="wantsOutline">Its notes get a <see cref="QueueOutline"/>, unless the coordinator is Kafka or an older node.</param>
+    /// <param name="wantsOutline">Its notes get a <see cref="QueueOutline"/>, unless the coordinator is Kafka.</param>
     Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false);
 
     Task<ErrorCode> DeleteAsync(ShareKey key);

@@ -11,6 +11,9 @@ namespace LogCluster.Metadata.Configuration;
 /// </summary>
 public sealed partial record NodeConfig
 {
+    /// <summary>The origin of the security settings that a node derives from RabbitMQ settings alone.</summary>
+    public const string RabbitSecurityOrigin = "default for RabbitMQ's users";
+
     private static readonly ConfigSource[] LayerOrder =
     [
         ConfigSource.DynamicBroker,
@@ -52,6 +55,9 @@ public sealed partial record NodeConfig
     /// The settings of Kafka tiered storage plugins, by full key. They never appear in a node's configuration description.
     /// </summary>
     public IReadOnlyDictionary<string, string> OfPlugIns { get; private init; } = TopicConfigs.NoOverrides;
+
+    /// <summary>Whether RabbitMQ settings alone enabled authentication on this node.</summary>
+    public bool UsesRabbitSecurityDefaults => Effective("authorizer.class.name").Origin == RabbitSecurityOrigin;
 
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.Metadata.Migrations;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
@@ -68,8 +69,8 @@ public sealed class ClusterController : IStateMachine
     public void OnApplied(long nextOffset) => _state.OnApplied(nextOffset);
 
     /// <summary>
-    /// Starts broker sessions and periodic tasks when this controller becomes active. It returns any bootstrap records here, so that no
-    /// command, such as a broker registration, can precede them in the log.
+    /// Starts broker sessions and periodic tasks when this controller becomes active. It returns any bootstrap or migration records
+    /// here, so that no command, such as a broker registration, can precede them in the log.
     /// </summary>
     /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
@@ -83,7 +84,9 @@ public sealed class ClusterController : IStateMachine
         DelegationTokens.ScheduleRemoval(_state, timers);
         // At once, because a changed configuration file must apply before clients write.
         ScheduleDefaults(timers, delayMs: 0);
-        return Bootstrap();
+        return MetadataMigration.IsRequiredAtStart(Image)
+            ? new MetadataDecision<NoReply>(default, MigrationLevel.RecordsToRaise(Image, _state.Defaults.Config))
+            : Bootstrap();
     }
 
     private void ScheduleDefaults(HostTimers timers, long delayMs) => timers.Schedule(delayMs, () =>
@@ -235,7 +238,7 @@ public sealed class ClusterController : IStateMachine
     /// Raises <c>logcluster.version</c> to <see cref="MigrationLevel.Target"/> if the cluster is eligible. The caller must have checked the
     /// voters.
     /// </summary>
-    public Decision<bool> CompleteMigration() => MigrationLevel.Raise(Image);
+    public Decision<bool> CompleteMigration() => MigrationLevel.Raise(Image, _state.Defaults.Config);
 
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>

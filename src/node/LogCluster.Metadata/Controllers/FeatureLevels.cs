@@ -89,16 +89,10 @@ public static class FeatureLevels
         };
 
     private static string? FaultOfOwn(short level) =>
-        level switch
-        {
-            > 0 and < (short)ReleaseLevel.V011 =>
-                $"The cluster has {SupportedFeatures.Own.Name} {level}, whose permissions and backups this version does not support. "
-                    + "Run LogCluster 0.11.0 on every node, and finalize that upgrade first: logctl cluster finalize --execute.",
-            _ when level > SupportedFeatures.Own.Max =>
-                $"The cluster has {SupportedFeatures.Own.Name} {level} (this node: {SupportedFeatures.Own.Max}). "
-                    + "A finalized upgrade cannot be rolled back, so install the newer version on this node.",
-            _ => null,
-        };
+        level > SupportedFeatures.Own.Max
+            ? $"The cluster has {SupportedFeatures.Own.Name} {level} (this node: {SupportedFeatures.Own.Max}). "
+                + "A finalized upgrade cannot be rolled back, so install the newer version on this node."
+            : null;
 
     private static short HighestOf(string feature) => SupportedFeatures.All.FirstOrDefault(known => known.Name == feature).Max;
 

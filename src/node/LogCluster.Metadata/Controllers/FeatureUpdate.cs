@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Metadata.Migrations;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
@@ -38,7 +39,8 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
                 records.Add(new() { Name = update.Feature, FeatureLevel = update.MaxVersionLevel });
         }
 
-        return new(response, request.ValidateOnly ? [] : [.. records, .. RecordsAfter(records)]);
+        var migration = records.Exists(level => level.OwnLevel > image.OwnLevel) ? MetadataMigration.RecordsOf(image, defaults.Config) : [];
+        return new(response, request.ValidateOnly ? [] : [.. records, .. migration, .. RecordsAfter(records)]);
     }
 
     /// <summary>Returns the changes of the stored <c>min.insync.replicas</c> that new feature levels require.</summary>
@@ -91,7 +93,6 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     private string? FaultOfOwn(short level) =>
         level < image.OwnLevel ? "This level cannot be lowered. A rollback to Apache Kafka does not require that."
         : level < (short)ReleaseLevel.V011 ? $"The lowest supported level is {(short)ReleaseLevel.V011}."
-        : image.FindUnconvertedPermissions() is { } obstacle ? $"The level cannot be raised, because {obstacle}."
         : null;
 
     private string? FaultOfMetadataVersion(string feature, short level, sbyte type)

@@ -1,12 +1,17 @@
 using System.Collections.Immutable;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Metadata.Migrations;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>Decides the records that set <see cref="SupportedFeatures.Own"/> during a migration from Apache Kafka. Pure.</summary>
+/// <summary>
+/// Decides the records that set <see cref="SupportedFeatures.Own"/> during a migration from Apache Kafka, or from a release before the
+/// <see cref="Target"/> level. Pure.
+/// </summary>
 public static class MigrationLevel
 {
     /// <summary>
@@ -19,12 +24,14 @@ public static class MigrationLevel
     /// Returns whether the cluster is below the target level and eligible for the upgrade, apart from the check of its voters.
     /// </summary>
     public static bool IsDue(MetadataImage image) =>
-        image.OwnLevel == (short)ReleaseLevel.None
-        && image.Brokers.Values.All(broker => ReleaseLevels.Supports(broker.Features, Target))
-        && image.FindUnconvertedPermissions() is null;
+        !image.IsFinalizedAt(Target) && image.Brokers.Values.All(broker => ReleaseLevels.Supports(broker.Features, Target));
 
-    internal static MetadataDecision<bool> Raise(MetadataImage image) =>
-        IsDue(image) ? new(true, [FeatureLevels.RecordOfOwn((short)Target, image.MetadataVersion)]) : new(false, []);
+    internal static MetadataDecision<bool> Raise(MetadataImage image, NodeConfig config) =>
+        IsDue(image) ? new(true, RecordsToRaise(image, config)) : new(false, []);
+
+    /// <summary>Returns the records that set the target level, and convert older metadata. They must share a batch.</summary>
+    internal static IMetadataRecord[] RecordsToRaise(MetadataImage image, NodeConfig config) =>
+        [FeatureLevels.RecordOfOwn((short)Target, image.MetadataVersion), .. MetadataMigration.RecordsOf(image, config)];
 
     /// <summary>
     /// Returns the record that restates <c>logcluster.version</c> when LogCluster replaces Kafka on a node. Kafka omits the level from its

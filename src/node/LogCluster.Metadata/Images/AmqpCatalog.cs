@@ -92,8 +92,8 @@ public enum CatalogKind
     DefaultUser,
 
     /// <summary>
-    /// The permission that the named user had when the upgrade to 0.11 was finalized. It applies only to the bindings, dead-lettering and
-    /// policies that this user owns, so that they outlive the user. An empty virtual host stands for all.
+    /// The permission that the named user had when the cluster reached <c>logcluster.version</c> 2. It applies only to the bindings,
+    /// dead-lettering and policies that this user owns, so that they outlive the user. An empty virtual host stands for all.
     /// </summary>
     OwnerPermission,
 

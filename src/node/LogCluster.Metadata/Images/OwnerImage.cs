@@ -6,7 +6,7 @@ namespace LogCluster.Metadata.Images;
 
 /// <summary>
 /// The principals that own <see cref="RoutePermissions"/>, such as bindings and dead-lettering. Each owner is stored in a tagged field of
-/// the setting's record, which Kafka and older nodes ignore. Immutable.
+/// the setting's record, which Kafka ignores. Immutable.
 /// </summary>
 public sealed class OwnerImage
 {

@@ -10,7 +10,7 @@ public static class ReleaseLevels
 {
     /// <summary>Returns why the features of a release are unavailable; null if the cluster has its level.</summary>
     public static string? FindObstacle(this MetadataImage image, ReleaseLevel release) =>
-        image.IsFinalizedAt(release) ? null : image.FindKafkaBroker() ?? image.FindUnconvertedPermissions() ?? DescribeLevel(image);
+        image.IsFinalizedAt(release) ? null : image.FindKafkaBroker() ?? DescribeLevel(image);
 
     /// <summary>Returns a description of a registered Apache Kafka broker, running or stopped; null if there is none.</summary>
     public static string? FindKafkaBroker(this MetadataImage image) =>
@@ -25,16 +25,6 @@ public static class ReleaseLevels
     /// <summary>Returns whether a node that has registered with these features runs Apache Kafka.</summary>
     internal static bool IsKafka(ImmutableSortedDictionary<string, FeatureRange> features) =>
         !features.ContainsKey(SupportedFeatures.Own.Name);
-
-    /// <summary>
-    /// Describes the legacy permissions that only release 0.11.0 can convert, which it does when raising the release level. Null if there
-    /// are none.
-    /// </summary>
-    internal static string? FindUnconvertedPermissions(this MetadataImage image) =>
-        !image.IsFinalizedAt(ReleaseLevel.V011) && image.Acls.ById.Values.Any(AmqpAclNames.IsUnconvertedPermission)
-            ? "the RabbitMQ permissions have an unsupported format; first convert them on LogCluster 0.11.0 with "
-                + "logctl cluster finalize --execute"
-            : null;
 
     private static string DescribeLevel(MetadataImage image) =>
         image.IsFinalizedAt(ReleaseLevel.V011)

@@ -18,7 +18,7 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
     private const string FileName = "duplicate-node";
 
     /// <summary>
-    /// The minimum session timeout assumed for the controller. Kafka and 0.11.0 controllers do not report their session timeout, which may
+    /// The minimum session timeout assumed for the controller. Kafka controllers do not report their session timeout, which may
     /// exceed this node's. Twice this assumed minimum is still below the default <c>initial.broker.registration.timeout.ms</c>.
     /// </summary>
     private const long AssumedTimeoutMsMin = 25_000;

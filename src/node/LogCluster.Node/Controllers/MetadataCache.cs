@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Metadata.Migrations;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Node.Controllers;
@@ -32,8 +33,7 @@ public sealed class MetadataCache(
     private readonly MetadataImageBuilder _builder = new();
     private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MetadataImage _current = MetadataImage.Empty;
-    private volatile IEnumerable<KeyValuePair<string, short>> _features = [];
-    private volatile CredentialsImage _credentials = CredentialsImage.Empty;
+    private volatile MetadataImage _applied = MetadataImage.Empty;
     private bool _isReset;
     private long _appliedOffset;
 
@@ -42,14 +42,14 @@ public sealed class MetadataCache(
     /// <summary>The topics whose deletion records this node replayed before it published its first image.</summary>
     public ImmutableSortedSet<Uuid> TopicsDeletedBeforeStart { get; private set; } = [];
 
-    /// <summary>The feature levels in the applied metadata log, available even before the first image is published. Thread-safe.</summary>
-    public IEnumerable<KeyValuePair<string, short>> Features => _features;
+    /// <summary>The image of the applied metadata log, available even before the first image is published. Thread-safe.</summary>
+    internal MetadataImage Applied => _applied;
 
     /// <summary>
     /// The latest SCRAM users and delegation tokens. They are available before the first image, because brokers authenticate to this
     /// controller before the local broker registers.
     /// </summary>
-    public CredentialsImage Credentials => _credentials;
+    public CredentialsImage Credentials => _applied.Credentials;
 
     /// <summary>Completes when the first image is published.</summary>
     public Task Registered => _registered.Task;
@@ -85,19 +85,15 @@ public sealed class MetadataCache(
             return;
         Uuid[] touched = [.. _builder.ChangedTopics];
         var image = _builder.Build(nextOffset);
-        _features = image.AllLevels;
+        _applied = image;
         if (ReferenceEquals(_current, MetadataImage.Empty))
             TopicsDeletedBeforeStart = TopicsDeletedBeforeStart.Union(touched.Where(id => image.FindTopic(id) is null));
-        _credentials = image.Credentials;
         if (!_registered.Task.IsCompleted)
         {
-            if (
-                broker is { } self
-                && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId)
-            )
+            if (broker is not null && !HasOwnBroker(image))
                 return;
             // The feature guard is about to stop this broker, whose logs must stay unchanged.
-            if (broker is not null && FeatureLevels.FaultOf(image.AllLevels) is not null)
+            if (broker is not null && (FeatureLevels.FaultOf(image.AllLevels) is not null || MetadataMigration.IsRequiredAtStart(image)))
                 return;
             touched = [.. image.TopicNamesById.Keys];
         }
@@ -111,6 +107,10 @@ public sealed class MetadataCache(
         _published.Advance(image.NextOffset);
         _registered.TrySetResult();
     }
+
+    /// <summary>Returns whether an image contains the broker registration of this process.</summary>
+    internal bool HasOwnBroker(MetadataImage image) =>
+        broker is { } self && image.Brokers.GetValueOrDefault(self.Id)?.IncarnationId == self.IncarnationId;
 
     public void Reset()
     {

@@ -278,7 +278,8 @@ public sealed partial class MetadataQuorum : IDisposable
         if (!_settings.Quorum.IsAlone)
             _ = _runtime.Loops.RunAsync("names of controllers", LookUpVotersAsync);
         var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
-        var guard = new FeatureGuard(_cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false));
+        var client = OpenClient("features", timeout, timeout, waitsUntilApplied: false);
+        var guard = new FeatureGuard(_cache, Applied, client, image => IsRegisteredIn(image) || _cache.HasOwnBroker(image));
         _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
         if (_controllerHost is null)
             return;

@@ -260,7 +260,7 @@ public sealed partial class ClockMonitor(
     private static partial void LogDeletionResumed(ILogger logger);
 
     /// <summary>
-    /// A node's wall clock minus the local monotonic clock. The offset is null for Kafka and 0.11.0 brokers, which report no time.
+    /// A node's wall clock minus the local monotonic clock. The offset is null for Kafka brokers, which report no time.
     /// </summary>
     private sealed record Sample(NodeId Node, long? OffsetMs);
 

@@ -14,7 +14,7 @@ public sealed class StandbyClient(Cluster cluster)
 
     private readonly CoordinatorCalls<StandbyReport> _calls = new(
         cluster,
-        "cannot be a standby: it runs Apache Kafka or an older LogCluster. Send this command to the standby cluster."
+        "cannot be a standby: it runs Apache Kafka. Send this command to the standby cluster."
     );
 
     /// <summary>Requests the status once, without retries. Returns null if it is unavailable.</summary>

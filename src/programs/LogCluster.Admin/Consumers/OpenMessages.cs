@@ -31,7 +31,7 @@ public sealed class OpenMessages
     private OpenMessages(RecordFetcher fetcher) => _fetcher = fetcher;
 
     /// <summary>
-    /// Whether all acknowledged messages are excluded. False with unknown priorities, on Apache Kafka, or on an older node.
+    /// Whether all acknowledged messages are excluded. False with unknown priorities, or on Apache Kafka.
     /// </summary>
     public bool IsExact { get; private set; } = true;
 
@@ -86,7 +86,7 @@ public sealed class OpenMessages
         return IsExact
             ? this
             : throw new AdminException(
-                $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: Apache Kafka or an older node "
+                $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: Apache Kafka "
                     + $"stores its state, or you lack permission to see its arguments. {work} would repeat them."
             );
     }

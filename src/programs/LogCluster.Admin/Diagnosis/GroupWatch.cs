@@ -7,7 +7,7 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.Diagnosis;
 
 /// <summary>
-/// Derives group statuses by sampling, for coordinators that report no status (Apache Kafka and older nodes). Used by one caller, once.
+/// Derives group statuses by sampling, for coordinators that report no status (Apache Kafka). Used by one caller, once.
 /// </summary>
 internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellation)
 {

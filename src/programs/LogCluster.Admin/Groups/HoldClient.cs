@@ -65,7 +65,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
     public async Task RequireLogClusterAsync(string group)
     {
         if (await notes.FetchAsync(group) is null)
-            throw new AdminException($"This operation requires LogCluster, but Apache Kafka or an older node coordinates group {group}.");
+            throw new AdminException($"This operation requires LogCluster, but Apache Kafka coordinates group {group}.");
     }
 
     private async Task WaitForPauseAsync(string group)

@@ -132,7 +132,7 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
     /// <summary>Whether the queue has AMQP consumers, which are not group members.</summary>
     internal bool IsConsumed { get; private init; }
 
-    /// <summary>The per-offset outline of the queue state. Null if not requested, on Apache Kafka, or on an older node.</summary>
+    /// <summary>The per-offset outline of the queue state. Null if not requested, or on Apache Kafka.</summary>
     internal QueueOutline? Outline { get; private init; }
 
     /// <summary>The progress of each priority; null unless the outline was requested and the queue has priorities.</summary>

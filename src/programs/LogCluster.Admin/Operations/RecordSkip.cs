@@ -67,7 +67,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
             throw new AdminException($"Group {group} has not read {partition}.");
         if (queue.Outline is not { } outline)
             throw new AdminException(
-                $"Apache Kafka or an older node stores the state of share group {group}, and cannot skip a single record. The "
+                $"Apache Kafka stores the state of share group {group}, and cannot skip a single record. The "
                     + "group stops delivering a record after share.delivery.count.limit attempts."
             );
         var fetcher = await admin.Records.OpenAsync([partition], new OffsetPosition.At(Math.Max(0, offset ?? outline.SuspectOffset)));

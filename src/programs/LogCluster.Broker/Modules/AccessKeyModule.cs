@@ -38,7 +38,7 @@ internal sealed class AccessKeyModule : INodeModule
     private static async Task<RpcResult<EmptyMessage>> AlterAsync(ModuleHost host, AccessKeyChange change, RpcContext context)
     {
         var (services, isNew) = (host.Services, change.Secret is not null);
-        // An older controller does not know the call, so it could not name the remedy.
+        // A Kafka controller does not know the call, so it could not name the remedy.
         if (isNew && services.Metadata.Current.FindObstacle(ReleaseLevel.V012) is { } obstacle)
             return new Fault(ErrorCode.UnsupportedVersion, obstacle);
         if (isNew && host.Node.Runtime.Authentication.HasPlainUser(change.Id))

@@ -22,7 +22,7 @@ internal sealed partial class RabbitImage
 
     private const string Guest = "guest";
     private const string AuthorizerKey = "authorizer.class.name";
-    private const string LoginsOrigin = "default for RabbitMQ's users";
+    private const string LoginsOrigin = NodeConfig.RabbitSecurityOrigin;
     private const string OwnFolder = "logcluster";
 
     private static readonly string[] QuorumKeys = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
@@ -79,9 +79,6 @@ internal sealed partial class RabbitImage
         hasAmqp || environment[RabbitSettings.DataVariable] is string { Length: > 0 }
             ? Explained(() => new RabbitImage(RabbitSettings.Read(environment)))
             : null;
-
-    /// <summary>Returns whether the RabbitMQ settings have enabled authentication on all listeners.</summary>
-    public static bool HasAddedLogins(NodeConfig config) => config.Effective("authorizer.class.name").Origin == LoginsOrigin;
 
     /// <summary>Returns the node settings derived from the RabbitMQ settings. Values in <paramref name="given"/> override them.</summary>
     public List<ConfigValue> Complete(List<ConfigValue> given)
@@ -143,7 +140,7 @@ internal sealed partial class RabbitImage
     /// <summary>Returns the resources that the node creates at startup; null if there are none.</summary>
     public Installation? InstallationFor(NodeConfig config)
     {
-        var hasOurLogins = HasAddedLogins(config);
+        var hasOurLogins = config.UsesRabbitSecurityDefaults;
         var user =
             NamedUser is null && !hasOurLogins
                 ? null
@@ -189,7 +186,7 @@ internal sealed partial class RabbitImage
         var log = logging.CreateLogger(LogLevels.NameOf(LogArea.Node));
         if (string.Join(", ", names.Distinct(StringComparer.Ordinal)) is { Length: > 0 } text)
             LogRabbitSettingsUnserved(log, text);
-        if (HasAddedLogins(config))
+        if (config.UsesRabbitSecurityDefaults)
             LogRabbitLoginsRequired(log);
     }
 

@@ -72,9 +72,8 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// <summary>Computes the metadata hash from the <see cref="TopicHashes"/> and the group's pause status.</summary>
     public long HashOfTopics(MetadataImage image) => WithPause(TopicHashes.Of(TopicsIn(image), image), image);
 
-    /// <summary>Whether <see cref="MetadataHash"/> matches the image, whichever coordinator has stored it.</summary>
-    public bool HasCurrentHash(MetadataImage image) =>
-        MetadataHash == HashOfTopics(image) || MetadataHash == WithPause(TopicHashes.OfRelease011(TopicsIn(image)), image);
+    /// <summary>Whether <see cref="MetadataHash"/> matches the image.</summary>
+    public bool HasCurrentHash(MetadataImage image) => MetadataHash == HashOfTopics(image);
 
     private List<TopicImage> TopicsIn(MetadataImage image) => [.. Topics.Select(image.FindTopic).OfType<TopicImage>()];
 

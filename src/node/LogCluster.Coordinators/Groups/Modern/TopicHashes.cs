@@ -39,15 +39,6 @@ internal static class TopicHashes
         return unchecked((long)hash.GetCurrentHashAsUInt64());
     }
 
-    /// <summary>Computes the metadata hash with the algorithm of release 0.11.0.</summary>
-    public static long OfRelease011(IEnumerable<TopicImage> topics)
-    {
-        var hash = 0UL;
-        foreach (var topic in topics)
-            hash = unchecked(hash + topic.Id.High + (((topic.Id.Low * 2) + 1) * (ulong)topic.Partitions.Count));
-        return unchecked((long)hash);
-    }
-
     private static ulong HashTopic(TopicImage topic, MetadataImage image)
     {
         var hash = new XxHash3();

@@ -39,8 +39,8 @@ internal static class BackupVerifyCommand
             var names = RestorePointName.AtOrBefore(await archive.ListPointsAsync(), atMs);
             var stored = await archive.ReadFirstAsync(names, faults)
                 ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no restore point that old")}.");
-            if (stored.FormatFault is { } unsupported)
-                throw new LogctlException($"Cannot verify: {unsupported}. Verify and restore it with LogCluster 0.11.0.");
+            if (await OlderPointFormat.CheckAsync(archive, stored) is { } warning)
+                Say(context, warning);
             var (point, unsigned) = (stored.Point, key.Length == 0 ? "no key was given" : archive.FindSignatureFault(stored, key));
             if (unsigned is not null && key.Length > 0 && !context.Get(options.AllowUnauthenticated))
                 throw new LogctlException($"Cannot verify: {unsigned}. Check --key-file, or add --allow-unauthenticated.");
