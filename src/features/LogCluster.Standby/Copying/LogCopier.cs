@@ -24,23 +24,30 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
     /// <summary>Adds the copy progress to the description of a log.</summary>
     public void Describe(Partition partition, StandbyLog described)
     {
-        if (Find(partition) is not { Progress: var progress } log)
+        if (Find(partition) is not { } log)
         {
             described.Problem = _problem;
             return;
         }
 
-        (described.IsBlocked, described.Problem, described.SourceEndOffset) = (
-            progress.IsBlocked,
-            progress.Problem,
-            progress.SourceEndOffset
-        );
-        // A fetch must have succeeded, because validating an empty log does not require READ.
-        if (progress.SourceEndOffset < 0)
-            return;
-        var offset = Math.Min(progress.NextOffset, state.IsKafka ? partition.LastStableOffset : partition.HighWatermark.Current);
-        described.CopiedOffset = progress.IsRestEmpty && offset == progress.NextOffset ? progress.SourceEndOffset : offset;
-        described.SourceEpoch = log.Source.Epoch;
+        described.SourceEndOffset = -1;
+        switch (log.State)
+        {
+            case CopyState.Failed failed:
+                described.Problem = failed.Problem;
+                break;
+            case CopyState.Blocked blocked:
+                described.IsBlocked = true;
+                described.Problem = blocked.Reason;
+                break;
+            // A fetch must have succeeded, because validating an empty log does not require READ.
+            case CopyState.Copying copy:
+                var offset = Math.Min(copy.NextOffset, state.IsKafka ? partition.LastStableOffset : partition.HighWatermark.Current);
+                described.CopiedOffset = copy.IsRestEmpty && offset == copy.NextOffset ? copy.SourceEndOffset : offset;
+                described.SourceEndOffset = copy.SourceEndOffset;
+                described.SourceEpoch = log.Source.Epoch;
+                break;
+        }
     }
 
     /// <summary>Runs until the token is cancelled, and then throws <see cref="OperationCanceledException"/>.</summary>
@@ -64,7 +71,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
         _logs.GetValueOrDefault(partition) is { } log && log.Epoch == partition.Leadership.Epoch ? log : null;
 
     /// <summary>Returns whether newer metadata of the source may help a partition.</summary>
-    private bool IsWaiting(Partition partition) => Find(partition) is null or { Progress: { IsBlocked: false, Problem.Length: > 0 } };
+    private bool IsWaiting(Partition partition) => Find(partition) is null or { State: CopyState.Failed };
 
     private async Task AssignAsync(SourceClient source, List<Partition> led, CancellationToken stop)
     {

@@ -110,7 +110,7 @@ internal sealed class LogValidator(StandbyContext node, SourceClient source, Pee
                 node.Log.LogStandbyLogRestarted(log.Partition.TopicPartition, end.Offset, sourceStartOffset);
         }
 
-        log.OnCopied(Math.Max(end.Offset, sourceStartOffset), sourceEndOffset: -1);
+        log.OnValidated(Math.Max(end.Offset, sourceStartOffset));
     }
 
     private async Task<string?> FindDivergenceAsync(CopiedLog copy, OffsetAndEpoch end, long sourceStartOffset, SourceOffset epochEnd)

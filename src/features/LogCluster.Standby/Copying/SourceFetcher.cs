@@ -63,16 +63,16 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
     private async Task CopyAsync(List<CopiedLog> logs)
     {
         var startMs = node.MonotonicMs;
-        if (logs.FindAll(log => !log.Progress.IsValidated && log.RetryAtMs <= startMs) is [_, ..] unvalidated)
+        if (logs.FindAll(log => log.IsValidationDue(startMs)) is [_, ..] unvalidated)
             await _validator.ValidateAsync(unvalidated);
-        UpdateSession(logs.FindAll(log => log.Progress.IsValidated && log.Partition.HighWatermark.Current >= log.AwaitedOffset));
+        UpdateSession(logs.FindAll(log => log.State is CopyState.Fetchable && log.Partition.HighWatermark.Current >= log.AwaitedOffset));
         var (bytes, throttleMs) = _fetched.Count == 0 ? default : await FetchAsync();
         if (source.State.IsKafka && throttleMs == 0)
             await FindEmptyEndsAsync();
         await pacer.PayAsync(bytes, stop);
         await AwaitFollowersAsync();
         // Kafka does not delay DeleteRecords for a standby, so the copy must outrun the consumers that delete what they have read.
-        var continues = bytes > 0 && (source.State.IsKafka || logs.Exists(log => log.Progress.HasBacklog));
+        var continues = bytes > 0 && (source.State.IsKafka || logs.Exists(log => log.HasBacklog));
         var pauseMs = Math.Max(Math.Min(throttleMs, ThrottleMsMax), continues ? 0 : startMs + IntervalMs - node.MonotonicMs);
         if (pauseMs > 0)
             await node.PauseAsync(pauseMs, stop);
@@ -87,21 +87,21 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             _session.Forget(id);
         }
 
-        foreach (var log in ready.Where(log => _fetched.GetValueOrDefault(log.Source.Id) != (log, log.Progress.NextOffset)))
+        foreach (var log in ready.Where(log => _fetched.GetValueOrDefault(log.Source.Id) != (log, log.NextOffset)))
         {
-            _fetched[log.Source.Id] = (log, log.Progress.NextOffset);
+            _fetched[log.Source.Id] = (log, log.NextOffset);
             _session.Set(
                 log.Source.Id,
                 new()
                 {
                     Partition = log.Source.Id.Partition,
                     CurrentLeaderEpoch = log.Source.Epoch,
-                    FetchOffset = log.Progress.NextOffset,
+                    FetchOffset = log.NextOffset,
                     PartitionMaxBytes = Math.Min(FetchBytes, log.Partition.Log.Config.SegmentBytes),
                 }
             );
             // Only a full response reports the high watermark of an idle partition.
-            if (log.Progress.SourceEndOffset < 0)
+            if (log.State is CopyState.Validated)
                 _session.OnLost();
         }
     }
@@ -128,7 +128,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             foreach (var answer in topic.Partitions)
             {
                 bytes += answer.Records.Memory.Length;
-                if (_fetched.TryGetValue(new(topic.TopicId, answer.PartitionIndex), out var one) && one.Log.Progress.IsValidated)
+                if (_fetched.TryGetValue(new(topic.TopicId, answer.PartitionIndex), out var one) && one.Log.State is CopyState.Fetchable)
                     Append(one.Log, answer, requestedAtMs);
             }
         }
@@ -141,7 +141,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         try
         {
             SourceClient.Check(answer.ErrorCode, "READ on the topic");
-            var (partition, offset) = (log.Partition, log.Progress.NextOffset);
+            var (partition, offset) = (log.Partition, log.NextOffset);
             var (batches, nextOffset) = SelectBatches(log, answer.Records.Memory);
             if (!batches.IsEmpty && node.Partitions.Directories.Of(partition.Log).LacksHeadroom(batches.Length))
                 throw new RetryLaterException($"the disk of broker {node.Self} is nearly full");
@@ -163,7 +163,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
                     $"the source has a corrupt batch at offset {partition.Log.LogEndOffset} of partition {answer.PartitionIndex}"
                 );
             log.AwaitedOffset = offset;
-            if ((nextOffset, answer.HighWatermark) != (offset, log.Progress.SourceEndOffset))
+            if (log.State is not CopyState.Copying last || (nextOffset, answer.HighWatermark) != (offset, last.SourceEndOffset))
                 log.OnCopied(nextOffset, answer.HighWatermark);
         }
         catch (Exception e) when (e.IsExpected())
@@ -175,7 +175,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
     /// <summary>Returns the whole batches up to the validated epoch. A deposed leader may send those of its successor.</summary>
     private static (ReadOnlyMemory<byte> Batches, long NextOffset) SelectBatches(CopiedLog log, ReadOnlyMemory<byte> records)
     {
-        var (length, nextOffset) = (0, log.Progress.NextOffset);
+        var (length, nextOffset) = (0, log.NextOffset);
         BatchReadStatus status;
         while (
             (status = RecordBatchView.TryRead(records.Span[length..], out var batch)) == BatchReadStatus.Complete
@@ -209,9 +209,9 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
     private async Task FindEmptyEndsAsync()
     {
         var stalled = _fetched.Values.FirstOrDefault(one =>
-            one.Log is { Partition.Log.Config.Compacts: true, Progress: { IsRestEmpty: false } progress }
-            && progress.NextOffset == one.Offset
-            && progress.SourceEndOffset > one.Offset
+            one.Log is { Partition.Log.Config.Compacts: true, State: CopyState.Copying { IsRestEmpty: false } copy }
+            && copy.NextOffset == one.Offset
+            && copy.SourceEndOffset > one.Offset
         );
         if (stalled.Log is { } log && await _validator.ProbeAsync(log, stalled.Offset) is (null, var highWatermark))
             log.OnCopied(stalled.Offset, highWatermark, isRestEmpty: true);
