@@ -12,7 +12,7 @@ public sealed class BackupClient(Cluster cluster)
 {
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(100);
 
-    private readonly CoordinatorCalls<BackupResponse> _calls = new(
+    private readonly BackupCoordinatorCalls<BackupResponse> _calls = new(
         cluster,
         "does not support backups: it runs Apache Kafka. Migrate every node to LogCluster first."
     );

@@ -12,7 +12,7 @@ public sealed class StandbyClient(Cluster cluster)
 {
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(250);
 
-    private readonly CoordinatorCalls<StandbyReport> _calls = new(
+    private readonly BackupCoordinatorCalls<StandbyReport> _calls = new(
         cluster,
         "cannot be a standby: it runs Apache Kafka. Send this command to the standby cluster."
     );

@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Backups;
 
 /// <summary>Sends internal calls to the broker that coordinates backups and the standby: the unfenced broker with the lowest id.</summary>
 /// <param name="unsupported">The end of the error message for a broker that lacks the calls, after its address.</param>
-internal sealed class CoordinatorCalls<TResponse>(Cluster cluster, string unsupported)
+internal sealed class BackupCoordinatorCalls<TResponse>(Cluster cluster, string unsupported)
     where TResponse : class, IMessage<TResponse>
 {
     /// <summary>Sends a call once, without retries. Returns null if it fails.</summary>
