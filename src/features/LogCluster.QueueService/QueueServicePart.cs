@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;

@@ -7,7 +7,6 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Authorization;
-using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;

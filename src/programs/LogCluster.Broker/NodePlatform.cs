@@ -1,6 +1,5 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Parts;
-using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Authentication;

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;

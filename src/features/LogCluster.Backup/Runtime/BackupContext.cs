@@ -14,7 +14,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Backup.Runtime;
 
 /// <summary>The runtime of backups and restores. A standby extends it, because it reuses both. Thread-safe.</summary>
+#pragma warning disable MA0053 // The derived class is in the Standby project.
 internal class BackupContext : FeatureRuntime
+#pragma warning restore MA0053
 {
     public BackupContext(ModuleHost host, MemoryBudget memory)
         : base(host, "the backup")

@@ -6,7 +6,6 @@ using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;

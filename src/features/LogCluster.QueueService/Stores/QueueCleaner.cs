@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using LogCluster.Core;
-using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Logging;
 using LogCluster.QueueService.Runtime;

@@ -1,4 +1,3 @@
-using LogCluster.Backup.Steps;
 using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Standby.Following;

@@ -5,8 +5,7 @@ using LogCluster.Standby.Runtime;
 namespace LogCluster.Standby.Sources;
 
 /// <summary>
-/// The coordinator's operations on its source. They throw <see cref="RetryLaterException"/> for a transient failure, and
-/// <see cref="PermanentFailureException"/> for a permanent one.
+/// The coordinator's operations on its source. They throw transient and permanent <see cref="Failures"/>.
 /// </summary>
 internal sealed class SourceCluster(StandbyContext node, SourceClient client)
 {

@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;

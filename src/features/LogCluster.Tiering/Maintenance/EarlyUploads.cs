@@ -1,6 +1,3 @@
-using LogCluster.Core;
-using LogCluster.Node.Coordination;
-using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
