@@ -15,7 +15,7 @@ internal sealed class DeclarationSource(PartEnvironment node, Func<QueueNode?> s
 
     public bool IsDeclared(string groupId) => QueueIdOf(groupId) is not null;
 
-    public bool OwnsTopic(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), Image) is not null;
+    public bool OwnsTopic(string topic) => Image.RoleOf(topic).IsOfQueue;
 
     public QueueDeclaration? Find(string groupId) => QueueIdOf(groupId) is { } id ? service()?.DeclarationOf(id) : null;
 

@@ -14,13 +14,19 @@ public static class RocketMqTopics
     public const string SourcesKey = "rocketmq.source.topics";
 
     /// <summary>The suffix of the exchange that stores a topic's delayed messages and half messages.</summary>
-    public const string ExchangeSuffix = ".rmq.delayed";
+    internal const string ExchangeSuffix = ".rmq.delayed";
 
     /// <summary>The suffix of a group's retry topic, which RocketMQ calls <c>%RETRY%GROUP</c>.</summary>
-    public const string RetrySuffix = ".rmq.retry";
+    internal const string RetrySuffix = ".rmq.retry";
 
     /// <summary>The suffix of a group's dead-letter topic, which RocketMQ calls <c>%DLQ%GROUP</c>.</summary>
-    public const string DeadLetterSuffix = ".rmq.dlq";
+    internal const string DeadLetterSuffix = ".rmq.dlq";
+
+    public static string ExchangeOf(string topic) => topic + ExchangeSuffix;
+
+    public static string RetriesOf(string group) => group + RetrySuffix;
+
+    public static string DeadLettersOf(string group) => group + DeadLetterSuffix;
 
     /// <summary>Returns the topic of an exchange name, or the group of a retry or dead-letter topic name; otherwise null.</summary>
     public static Resource? OwnerOf(string topic) =>

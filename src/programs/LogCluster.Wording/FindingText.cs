@@ -40,6 +40,8 @@ public static class FindingText
             Finding.AllInSync => "all replicas are in sync",
             Finding.SingleReplicas f => "these topics have replication factor 1, so one failed disk loses their records: "
                 + $"{Excerpt.OfNames([.. f.Topics])}. {ReplicationRemedy(f)}",
+            Finding.LessReplicatedThanSource f => $"{f.Topic} stores messages of {f.Source}, but has a lower replication factor. "
+                + $"To match it, run: logctl topics alter {f.Topic} --replication-factor {f.Factor} --throttle 50MB",
             Finding.SettingsCompared => "the brokers run, but not all settings apply as configured",
             Finding.FileSettingOverridden f => $"the configuration file of {Brokers(f.Brokers)} sets {f.Setting}, but the stored value "
                 + $"{f.Key}={f.Value} overrides it. {OverrideRemedy(f)}",

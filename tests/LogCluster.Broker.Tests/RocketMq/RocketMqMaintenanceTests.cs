@@ -41,6 +41,32 @@ public sealed class RocketMqMaintenanceTests : IDisposable
         );
 
     [Fact]
+    public void Retries_follow_the_durability_of_a_further_source_and_health_reports_their_lower_replication_factor()
+    {
+        using var cluster = TestCluster.Combined(
+            3,
+            RocketMqClient.Listener,
+            ("default.replication.factor", "2"),
+            ("log.flush.policy", "async")
+        );
+        cluster.Run(async () =>
+        {
+            using var client = await cluster.OpenRocketMqAsync(1);
+            using var admin = cluster.OpenAdmin(1);
+            await cluster.CreateReplicatedAsync("orders", 1, ("flush.policy", "group"), ("min.insync.replicas", "2"));
+            await client.FailAsync("g", "clicks", 18);
+            Assert.Empty(await CheckAsync(admin, "replicas"));
+            await client.FailAsync("g", "orders", 18);
+
+            string[] derived = ["g.rmq.retry", "g.rmq.retry.rmq.delayed"];
+            var settings = await admin.Configs.ReadTopicsAsync(derived, "flush.policy", "min.insync.replicas");
+            Assert.Equal(["group", "2", "group", "2"], settings.Select(setting => setting.Value));
+            var finding = Assert.Single(await CheckAsync(admin, "replicas"));
+            Assert.Equal(new Finding.LessReplicatedThanSource("g.rmq.retry", "orders", 3), finding);
+        });
+    }
+
+    [Fact]
     public void An_operator_decides_the_half_messages_of_a_lost_producer() =>
         Run(
             async (client, admin) =>
@@ -107,10 +133,12 @@ public sealed class RocketMqMaintenanceTests : IDisposable
             }
         );
 
-    private static async Task<List<Finding>> CheckAsync(AdminClient admin) =>
+    private static async Task<List<Finding>> CheckAsync(AdminClient admin) => await CheckAsync(admin, "groups", "exchanges");
+
+    private static async Task<List<Finding>> CheckAsync(AdminClient admin, params string[] areas) =>
         [
             .. (await HealthReport.RunAsync(admin, diskPercentMax: 100, CancellationToken.None))
-                .Where(check => check.Area is "groups" or "exchanges")
+                .Where(check => areas.Contains(check.Area))
                 .SelectMany(check => check.Problems.Concat(check.Warnings)),
         ];
 

@@ -45,6 +45,22 @@ internal sealed class ControllerFixture
     /// <summary>The offset of the next record.</summary>
     public long Offset => _log.Count;
 
+    /// <summary>Creates a new cluster with default settings and active brokers.</summary>
+    public static ControllerFixture WithBrokers(int count)
+    {
+        var cluster = new ControllerFixture();
+        cluster.Run(cluster.FirstDecision);
+        foreach (var id in Enumerable.Range(1, count))
+        {
+            var request = Registration(id);
+            request.Features.Add(new() { Name = SupportedFeatures.Own.Name, MaxSupportedVersion = SupportedFeatures.Own.Max });
+            cluster.Register(request);
+            Assert.False(cluster.Heartbeat(id).IsFenced);
+        }
+
+        return cluster;
+    }
+
     /// <summary>Starts a new leadership, which knows nothing about earlier heartbeats.</summary>
     public HostTimers Lead()
     {
@@ -173,6 +189,40 @@ internal sealed class ControllerFixture
         )
             .Topics[0]
             .ErrorCode;
+
+    /// <summary>Creates a topic as a node does, so that it may have markers.</summary>
+    public ErrorCode Create(string name, params (string Key, string Value)[] settings)
+    {
+        var topic = new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = 1,
+            ReplicationFactor = -1,
+            Configs = [.. settings.Select(one => new CreateTopicsRequest.CreatableTopicConfig { Name = one.Key, Value = one.Value })],
+        };
+        return Run(Controller.CreateTopics(new() { Topics = [topic] }, isOfNode: true)).Topics[0].ErrorCode;
+    }
+
+    public ErrorCode Configure(string topic, string key, string? value, bool isOfNode = false) =>
+        Configure(ConfigResource.Topic(topic), key, value, isOfNode);
+
+    /// <summary>Sets a key, or deletes it if the value is null.</summary>
+    public ErrorCode Configure(ConfigResource resource, string key, string? value, bool isOfNode = false)
+    {
+        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = resource.Type, ResourceName = resource.Name };
+        var operation = value is null ? ConfigOperation.Delete : ConfigOperation.Set;
+        change.Configs.Add(
+            new()
+            {
+                Name = key,
+                Value = value,
+                ConfigOperation = (sbyte)operation,
+            }
+        );
+        return Run(Controller.AlterConfigs(new IncrementalAlterConfigsRequest { Resources = [change] }, isOfNode: isOfNode))
+            .Responses[0]
+            .ErrorCode;
+    }
 
     public Uuid IdOf(string topic) => Image.FindTopic(topic)!.Id;
 

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
@@ -150,7 +151,7 @@ public static class ExchangeScenario
             };
             Array.ForEach(settings, setting => topic.Configs.Add(new() { Name = setting.Name, Value = setting.Value }));
             await RepeatAsync(AnyNode, new CreateTopicsRequest { Topics = [topic] }, version: 7, _ =>
-                Cluster.Truth.Newest.IsExchange(name) ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition
+                Cluster.Truth.Newest.RoleOf(name).IsExchange ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition
             );
             return PartitionsOf(name)[0];
         }

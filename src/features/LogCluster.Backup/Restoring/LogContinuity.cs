@@ -1,7 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 
@@ -23,7 +22,7 @@ internal sealed class LogContinuity(BackupContext node, StepSender steps, Restor
     private IEnumerable<PlannedTopic> Topics =>
         from topic in plan.Topics
         where topic.IsPending && topic.Name == topic.Saved.Name && topic.Saved != plan.Selection.Schemas
-        where !topic.Settings.Exists(setting => setting.Name is QueueResources.IdKey or ExchangeSettings.TypeKey)
+        where !topic.Settings.Exists(setting => setting.Name is AmqpTopics.QueueIdKey or ExchangeSettings.TypeKey)
         select topic;
 
     /// <summary>Finds the end offsets of the deleted logs, and describes the gaps in the preview.</summary>

@@ -139,7 +139,7 @@ internal sealed class RestoreComparison(
         var settings = Contents
             .SettingsOf(saved, BucketSettings.IsServed(node.Config))
             .Where(one =>
-                one.Name != QueueResources.IdKey && (name == saved.Name || !ExchangeSettings.TargetsOf(one.Name, one.Value).Any())
+                one.Name != AmqpTopics.QueueIdKey && (name == saved.Name || !ExchangeSettings.TargetsOf(one.Name, one.Value).Any())
             );
         CompareSettings(settings, ConfigResource.Topic(name), isFresh);
         Report(

@@ -1,6 +1,5 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
@@ -91,7 +90,7 @@ internal sealed class RestoreContents
     public string NameOf(SavedTopic topic) =>
         !IsRenamed || _selection.Scope != RestoreScope.Topic ? topic.Name
         : _selection.TargetOf(topic.Name) is null ? _request.NewName
-        : _request.NewName + RocketMqTopics.ExchangeSuffix;
+        : RocketMqTopics.ExchangeOf(_request.NewName);
 
     /// <summary>Returns the restored name of a managed RocketMQ exchange's topic; null for any other topic.</summary>
     public string? TargetOf(SavedTopic topic) =>
@@ -144,7 +143,7 @@ internal sealed class RestoreContents
     }
 
     public IEnumerable<ConfigRecord> GroupSettingsOf(QueueRecord queue) =>
-        _selection.Settings[new(ConfigResource.GroupType, queue.Resource)].Where(setting => setting.Name != QueueResources.IdKey);
+        _selection.Settings[new(ConfigResource.GroupType, queue.Resource)].Where(setting => setting.Name != AmqpTopics.QueueIdKey);
 
     /// <summary>Returns the delay queues that may contain messages for a queue: JMS delivery delays, and delayed exchanges.</summary>
     public List<QueueRecord> DelayQueuesOf(QueueRecord queue)

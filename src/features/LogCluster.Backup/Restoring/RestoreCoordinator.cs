@@ -2,6 +2,7 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Runtime;
+using LogCluster.Rules;
 
 namespace LogCluster.Backup.Restoring;
 
@@ -63,7 +64,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
                 && Uuid.TryParse(queueId, out var id)
                 && topology?.DeclarationOf(id) is null
             )
-                await node.ConfigureAsync([group], (QueueResources.IdKey, null));
+                await node.ConfigureAsync([group], (AmqpTopics.QueueIdKey, null));
             var result = (
                 await node.Services.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = image.Topics[name].Id }] })
             ).Responses[0];
@@ -78,7 +79,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
     {
         var image = await node.FetchImageAsync();
         var complete = topics
-            .Union(topics.Select(name => RocketMqResources.ExchangeOf(name, image)?.Name).OfType<string>(), StringComparer.Ordinal)
+            .Union(topics.Select(name => image.RoleOf(name).DelayTopic?.Name).OfType<string>(), StringComparer.Ordinal)
             .Where(name => image.RestoreSourceOf(name) is not null && !image.IsRestoring(name));
         await node.ConfigureAsync(complete.Select(ConfigResource.Topic), (MetadataImage.RestoreSourceKey, null));
     }

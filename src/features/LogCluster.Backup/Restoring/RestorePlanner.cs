@@ -117,7 +117,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             if (Selection.Scope == RestoreScope.Queue && image.FindTopic(topic.Id) is not null)
                 continue;
             var name = plan.Contents.NameOf(topic);
-            if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
+            if (TopicNames.FaultOf(name) is not null || image.RoleOf(name).KindRefuses(TopicOperation.BackUp) is not null)
                 throw new PermanentFailureException($"{Excerpt.Of(name)} is not a valid topic name");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             var item = plan.Items[topic.Id] = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
@@ -216,7 +216,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 $"{name} is restored without bindings, because it would duplicate the deliveries of {topic.Name}. Its messages "
                     + "wait until you add a binding."
             );
-        settings.Find(setting => setting.Name == QueueResources.IdKey)?.Value = $"{queueId}";
+        settings.Find(setting => setting.Name == AmqpTopics.QueueIdKey)?.Value = $"{queueId}";
         plan.Topics.Add(new(topic, name, RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic), settings, item));
         return plan.Topics[^1];
     }
@@ -337,8 +337,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         List<string> hosts = [.. node.Config.AmqpVirtualHosts.Union(plan.Contents.VirtualHosts, StringComparer.Ordinal)];
         (copy.Copy, copy.DelayedExchange) = (filter, $"{DeliveryDelays.Exchange}.{filter.Serial:x8}{suffix:x8}");
         copy.Name = DelayedExchanges.QueueNameOf(copy.DelayedExchange);
-        copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-delayed", hosts);
-        copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-due", hosts);
+        copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, AmqpTopics.DelayedOf(copy.DelayedExchange), hosts);
+        copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, AmqpTopics.DueOf(copy.DelayedExchange), hosts);
         return copy;
     }
 

@@ -120,7 +120,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             Configs =
             [
                 .. topic
-                    .Settings.Where(setting => node.Failpoints.Omitted != RestorePart.TopicSettings || setting.Name == QueueResources.IdKey)
+                    .Settings.Where(setting =>
+                        node.Failpoints.Omitted != RestorePart.TopicSettings || setting.Name == AmqpTopics.QueueIdKey
+                    )
                     .Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Name, Value = setting.Value }),
                 new() { Name = MetadataImage.RestoreSourceKey, Value = topic.Source },
                 new() { Name = MetadataImage.RestoreIncompleteKey, Value = "true" },
@@ -172,7 +174,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     {
         var group = new ConfigResource(ConfigResource.GroupType, queue.Target.Resource);
         var settings = plan.Contents.GroupSettingsOf(queue.Saved).Select(setting => RestoreContents.CopyOf(setting, group.Name));
-        return [.. settings, group.ToRecord(QueueResources.IdKey, $"{queue.Target.Id}")];
+        return [.. settings, group.ToRecord(AmqpTopics.QueueIdKey, $"{queue.Target.Id}")];
     }
 
     private async Task AppendAsync(IEnumerable<IMetadataRecord> records)

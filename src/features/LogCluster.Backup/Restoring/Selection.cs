@@ -84,7 +84,7 @@ internal sealed class Selection
     public IEnumerable<DeletedItem> Deleted =>
         Point.Deleted.Where(item =>
             item.VirtualHost.Length == 0 || IsWide
-                ? MatchesTopic(item.Topic) && !(IsWide && item.Topic.EndsWith(RocketMqTopics.ExchangeSuffix, StringComparison.Ordinal))
+                ? MatchesTopic(item.Topic) && !(IsWide && TopicKinds.SuggestedBy(item.Topic) == TopicKind.RocketMqDelay)
                 : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
         );
 
@@ -103,20 +103,21 @@ internal sealed class Selection
         || (Scope == RestoreScope.Tenant && name.StartsWith(Tenants.PrefixOf(_request.Name), StringComparison.Ordinal));
 
     public bool IsOfQueue(ConfigResource resource) =>
-        Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
+        Settings[resource].Any(setting => setting is { Name: AmqpTopics.QueueIdKey, Value.Length: > 0 });
 
     /// <summary>Returns the topic of a managed RocketMQ exchange; null for any other topic.</summary>
     public string? TargetOf(string topic) => OwnerOf(topic) is { Type: ResourceType.Topic } owner ? owner.Name : null;
 
-    private Resource? OwnerOf(string topic) =>
-        Settings[ConfigResource.Topic(topic)].Any(setting => setting.Name == RocketMqTopics.ManagedKey)
-            ? RocketMqTopics.OwnerOf(topic)
-            : null;
+    private Resource? OwnerOf(string topic) => TopicKinds.Of(topic, MarkersOf(topic)).IsOfRocketMq() ? RocketMqTopics.OwnerOf(topic) : null;
 
-    private IEnumerable<string> SourcesOf(string topic) =>
-        RocketMqTopics.ParseSources(
-            Settings[ConfigResource.Topic(topic)].FirstOrDefault(one => one.Name == RocketMqTopics.SourcesKey)?.Value
-        );
+    /// <summary>Returns the sources of a retry or dead-letter topic.</summary>
+    private IEnumerable<string> SourcesOf(string topic) => TargetOf(topic) is null ? TopicKinds.SourcesOf(topic, MarkersOf(topic)) : [];
+
+    private Dictionary<string, string> MarkersOf(string topic) =>
+        Settings[ConfigResource.Topic(topic)]
+            .Where(setting => TopicKinds.MarkerKeys.Contains(setting.Name, StringComparer.Ordinal))
+            .DistinctBy(setting => setting.Name, StringComparer.Ordinal)
+            .ToDictionary(setting => setting.Name, setting => setting.Value ?? "", StringComparer.Ordinal);
 
     private List<SavedTopic> FindReaderTopics()
     {

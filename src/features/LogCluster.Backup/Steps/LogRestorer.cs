@@ -4,6 +4,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.SchemaRegistry;
 using LogCluster.Storage;
 using static LogCluster.Protocol.RestorePoint;
@@ -74,7 +75,7 @@ internal sealed class LogRestorer
         SkipTo(nextOffsetMin);
         if (reservedSchemaId > 0)
             ReserveSchemaId(reservedSchemaId);
-        if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
+        if (_node.Failpoints.RewindsExchanges && _node.Image.RoleOf(_partition.TopicPartition.Topic).IsExchange)
             RestoredExchange.Rewind(
                 _partition,
                 _epoch,
@@ -94,7 +95,7 @@ internal sealed class LogRestorer
     private string? FindDueTopic()
     {
         var topic = ConfigResource.Topic(_partition.TopicPartition.Topic);
-        return QueueResources.QueueIdOf(topic, _node.Image) is null && RocketMqResources.OwnerOf(topic.Name, _node.Image) is null
+        return _node.Image.RoleOf(topic.Name).Kind is not (TopicKind.QueueDelay or TopicKind.RocketMqDelay)
             ? null
             : _node.Image.ConfigsOf(topic).GetValueOrDefault(ExchangeSettings.BindingsKey);
     }

@@ -18,7 +18,7 @@ public sealed class DescribeExchangeHandler(PartitionFinder finder, ExchangeTabl
     public async Task<RpcResult<DescribeExchangeResponse>> HandleAsync(DescribeExchangeRequest request, RpcContext context)
     {
         // Only administrators read a RocketMQ exchange, but its counts reveal no message.
-        var wantsCounts = request.PendingMax <= 0 && request.Topic.EndsWith(RocketMqTopics.ExchangeSuffix, StringComparison.Ordinal);
+        var wantsCounts = request.PendingMax <= 0 && TopicKinds.SuggestedBy(request.Topic) == TopicKind.RocketMqDelay;
         if (context.Access.Check(wantsCounts ? AclOperation.Describe : AclOperation.Read, Resource.Topic(request.Topic)) is { } denial)
             return denial;
         var (topic, response) = (TopicKey.Named(request.Topic), new DescribeExchangeResponse());

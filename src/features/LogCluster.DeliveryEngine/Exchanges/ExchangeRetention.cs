@@ -1,6 +1,5 @@
 using LogCluster.DeliveryEngine.Store;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -34,7 +33,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     /// because that topic's retention is not user-configured.
     /// </summary>
     public static bool EndsEarly(Partition partition, ExchangeServices services) =>
-        QueueResources.QueueIdOf(ConfigResource.Topic(partition.TopicPartition.Topic), services.Replication.Image) is not null
+        services.Replication.Image.RoleOf(partition.TopicPartition.Topic).IsOfQueue
         && partition.Log.SegmentCount > 1
         && services.Directories.Of(partition.Log).IsShortOfSpace;
 

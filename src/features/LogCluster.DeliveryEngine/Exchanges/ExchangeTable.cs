@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Partitions;
 using LogCluster.Replication.InSync;
@@ -38,7 +39,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
         lock (_lock)
         {
             _image = image;
-            var exchanges = touched.Select(image.FindTopic).OfType<TopicImage>().Where(topic => image.IsExchange(topic.Name));
+            var exchanges = touched.Select(image.FindTopic).OfType<TopicImage>().Where(topic => image.RoleOf(topic.Name).IsExchange);
             foreach (
                 var id in exchanges
                     .SelectMany(topic => topic.Partitions.Keys, (topic, index) => new TopicIdPartition(topic.Id, index))

@@ -235,8 +235,10 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             && services.Producer.Owners.HasAuthorizer
             && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
         var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
-        if (!name.StartsWith(prefix, StringComparison.Ordinal) || SystemTopic.Find(name, services.Image) is not null)
+        if (!name.StartsWith(prefix, StringComparison.Ordinal))
             return WaitReasons.WrongPrefix($"{prefix} ({PrefixKey})");
+        if (services.Image.RoleOf(name).Refuses(TopicOperation.ReceiveDeadLetters) is { } fault)
+            return new(WaitCode.InvalidDeadLetterTopic, $"cannot receive dead letters: {fault.Message}");
         return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
 

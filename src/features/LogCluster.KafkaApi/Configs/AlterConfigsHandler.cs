@@ -275,9 +275,9 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     /// removes all omitted keys.
     /// </summary>
     private Fault? FaultOfSystemTopic(RequestedChange change) =>
-        SystemTopic
-            .Find(change.Resource.Name, metadata.Current)
-            ?.FaultOfSettings(
+        metadata.Current.RoleOf(change.Resource.Name) is not { System: not null } role
+            ? null
+            : role.RefusesSettings(
                 (key, required) =>
                     metadata.Current.ConfigsOf(change.Resource).GetValueOrDefault(key) == required
                     && (this is AlterConfigsHandler || change.Keys.Contains(key))

@@ -114,7 +114,7 @@ public sealed class MetadataHandler(
             .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
             .Select(topic => topic.Name!)
             .Distinct(StringComparer.Ordinal)
-            .Where(name => StandbyTopics.FaultOfCreation(name, image) is null)
+            .Where(name => image.RoleOf(name).Refuses(TopicOperation.Create) is null)
             .Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
             .ToList();
         if (missing.Count == 0)

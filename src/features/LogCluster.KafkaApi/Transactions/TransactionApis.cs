@@ -152,7 +152,11 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
     private ErrorCode Check(TopicPartition partition, bool ofBroker)
     {
         // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
-        if (ofBroker ? partition.Topic == SystemTopic.Transactions.Name : SystemTopic.Find(partition.Topic, metadata.Current) is not null)
+        if (
+            ofBroker
+                ? partition.Topic == SystemTopic.Transactions.Name
+                : metadata.Current.RoleOf(partition.Topic).Refuses(TopicOperation.JoinTransaction) is not null
+        )
             return ErrorCode.TopicAuthorizationFailed;
         return metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
             ? ErrorCode.OperationNotAttempted

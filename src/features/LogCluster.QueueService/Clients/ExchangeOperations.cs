@@ -3,6 +3,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -271,7 +272,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
 
     private QueueRecord PlanDelayQueue(string exchange, bool mustHash)
     {
-        var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
+        var delayed = session.ResourceOf(AmqpTopics.DelayedOf(exchange), mustHash);
+        var due = session.ResourceOf(AmqpTopics.DueOf(exchange), mustHash);
         var described = Destination.Describe(Kind, exchange, session.VirtualHost);
         var protection = session.ProtectionOf(exchange) with { Operation = AclOperation.Create };
         session.Permissions.RequireCreation(described, protection with { Resource = delayed }, delayed.Name, session.VirtualHost);

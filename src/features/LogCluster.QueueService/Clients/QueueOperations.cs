@@ -315,19 +315,17 @@ internal sealed class QueueOperations(ClientSession session)
     private TopicImage FindExisting(AmqpQueue queue, MetadataImage image)
     {
         var name = queue.Record.Topic;
-        if (SystemTopic.Find(name, image) is not null || !ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts))
+        var role = image.RoleOf(name);
+        if (role.System is not null || !ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts))
             throw new AmqpException(ReplyCode.AccessRefused, $"the topic '{name}' is internal, or of another virtual host");
         session.Permissions.RequireReading(queue);
         var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);
         var fault =
-            image.IsExchange(name) ? "is an exchange"
-            : QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
-            // Its permissions change with its source topics, but queues repeat their checks only when the ACLs change.
-            : RocketMqResources.OwnerOf(name, image) is not null ? "is managed for RocketMQ clients"
+            role.Refuses(TopicOperation.BackQueue) is { } refusal ? refusal.Message
             : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
-                ? "has several partitions, so it cannot have a single active consumer"
+                ? "the topic has several partitions, so it cannot have a single active consumer"
             : null;
-        return fault is null ? topic : throw AmqpException.Precondition($"invalid arg 'x-topic' for {queue}: the topic {fault}");
+        return fault is null ? topic : throw AmqpException.Precondition($"invalid arg 'x-topic' for {queue}: {fault}");
     }
 
     /// <summary>

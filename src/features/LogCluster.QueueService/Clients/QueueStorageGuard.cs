@@ -2,7 +2,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
@@ -62,7 +61,7 @@ internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageA
     private bool IsUnloaded(string topic) =>
         Topology.AppliedOffset < 0
         && frontend.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name) is not null
-        && QueueResources.QueueIdOf(ConfigResource.Topic(topic), frontend.Node.Image) is not null;
+        && frontend.Node.Image.RoleOf(topic).IsOfQueue;
 
     private static Fault Violation(string message) => new(ErrorCode.PolicyViolation, message);
 }

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -58,8 +59,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
             return await FinishAsync(attempt) == ErrorCode.None ? (batch.Count, "") : null;
         if (Queue.FindWriteTopic(Node.Image) is not { } topic)
             return null;
-        // An exchange would trust the headers of a node.
-        if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
+        if (!Queue.CanWriteTo(topic, Node.Image))
             return (0, "its topic is an exchange");
         if (Backpressure is not null && _undecided != batch)
             await Backpressure.WaitAsync(topic, batch.Count, SizeOf(batch));
@@ -183,5 +183,5 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         && Node.Config.ProducerIdExpirationMs > 10 * RememberedMs
         && Backpressure is null
         && !RejectsOverflow
-        && !Node.Image.IsExchange(topic.Name);
+        && !Node.Image.RoleOf(topic.Name).IsExchange;
 }

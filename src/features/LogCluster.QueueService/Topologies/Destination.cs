@@ -173,6 +173,12 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         : null;
 
     /// <summary>
+    /// Returns whether the queue's messages may be written to its topic. A node writes them, and an exchange would trust their headers.
+    /// Only a delay queue sets those headers itself.
+    /// </summary>
+    public bool CanWriteTo(TopicImage topic, MetadataImage image) => IsDelayQueue || !image.RoleOf(topic.Name).IsExchange;
+
+    /// <summary>
     /// Returns the target partition of a message. In an existing topic the routing key chooses the partition, as the key of a Kafka
     /// producer does.
     /// </summary>

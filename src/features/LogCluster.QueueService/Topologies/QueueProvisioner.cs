@@ -5,6 +5,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Links;
@@ -13,6 +14,7 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -25,10 +27,10 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private const string FlushKey = "flush.policy";
     private const int PlacementRetryMs = 500;
 
-    /// <summary>
-    /// The mutation quotas for topics that this node creates under its own identity, which the controller cannot charge to a user.
-    /// </summary>
-    private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.MonotonicMs));
+    /// <summary>Fits the largest body with its properties.</summary>
+    private const int MessageBytesMax = AmqpMessage.BodyBytesMax + (1 << 20);
+
+    private ManagedTopics Managed => node.Services.ManagedTopics;
 
     public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
 
@@ -156,37 +158,36 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return error == ErrorCode.GroupIdNotFound ? GroupExists(groupId) : Outcome(error, "the group of the queue cannot be created");
     }
 
-    private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue, CreateTopicsRequest.CreatableTopic topic)
+    private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue, ManagedTopic topic)
     {
         bool IsOwn() => OwnTopics(queue).Exists(own => own.Name == topic.Name);
         if (node.Image.FindTopic(topic.Name) is { } existing)
-            return IsOwn() ? new() : await TryAdoptAsync(queue, existing, topic);
-        var created = (await CreateTopicAsync(queue, new() { Topics = [topic] })).Topics[0];
+            return IsOwn() ? new() : await TryAdoptAsync(queue, existing, Managed.Plan(topic));
+        if (await CreateTopicAsync(queue, topic) is not { } fault)
+            return IsOwn() ? new() : null;
         // The brokers are enough, but one takes no replicas for now. A client would take 406 for its own mistake.
-        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= topic.ReplicationFactor)
+        if (fault.Code == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= Managed.Plan(topic).ReplicationFactor)
         {
             await node.PauseAsync(PlacementRetryMs);
             return null;
         }
 
-        return created.ErrorCode switch
-        {
-            ErrorCode.None or ErrorCode.TopicAlreadyExists => IsOwn() ? new() : null,
-            ErrorCode.InvalidTopicException => Collision($"{created.ErrorMessage}"),
-            var error => Outcome(error, $"the topic of {queue} cannot be created: {created.ErrorMessage}"),
-        };
+        return fault.Code == ErrorCode.InvalidTopicException
+            ? Collision($"{fault.Message}")
+            : Outcome(fault.Code, $"the topic of {queue} cannot be created: {fault.Message}");
     }
 
     /// <summary>
     /// Creates a queue's topic within its creator's quota. If the creator's permissions cover only the queue, which the frontend has
     /// checked, this node sends the request under its own identity.
     /// </summary>
-    private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
+    private Task<Fault?> CreateTopicAsync(AmqpQueue queue, ManagedTopic topic)
     {
         var sender = CreatorOf(queue);
         var access = node.Services.Authorizer.AccessOf(sender);
         var permission = queue.IsDelayQueue ? new(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
-        return (
+        return
+            (
                 queue.AclName == queue.Record.Topic
                 && !AmqpAccess
                     .OfOwner(node.Services.Authorizer, queue.Record.Creator, sender.Request)
@@ -194,17 +195,12 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             )
             || access.Allows(AclOperation.Create, Resource.Cluster)
             || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))
-                ? node.Services.Topics.CreateAsync(sender, request)
-            : TrySpend(sender.Caller) ? node.Services.Controller.CreateTopicsAsync(request)
-            : Task.FromResult(new CreateTopicsResponse { Topics = [new() { ErrorCode = ErrorCode.ThrottlingQuotaExceeded }] });
+            ? Managed.CreateAsync(topic, sender)
+            : Managed.CreateAsNodeAsync(topic, PayerOf(sender.Caller));
     }
 
-    private bool TrySpend(Caller creator)
-    {
-        lock (_mutations)
-            return creator.Principal == AmqpAccess.Installer.Principal
-                || _mutations.TrySpend(new(creator.Principal.Name, AmqpContext.ClientId), partitions: 1);
-    }
+    private static QuotaEntity? PayerOf(Caller creator) =>
+        creator.Principal == AmqpAccess.Installer.Principal ? null : new(creator.Principal.Name, AmqpContext.ClientId);
 
     /// <summary>
     /// Adopts a placeholder topic without settings or records. The topic is not recreated, so its consumers continue, and a concurrently
@@ -241,46 +237,15 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
 
     private static Sender CreatorOf(AmqpQueue queue) => new(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
 
-    private CreateTopicsRequest.CreatableTopic TopicFor(AmqpQueue queue)
-    {
-        var replicas = QueueResources.ReplicationFactorIn(node.Image, node.Config);
-        (string Key, string Value)[] settings =
-        [
-            (QueueResources.IdKey, $"{queue.Id}"),
-            .. QueueResources.RequiredSettings,
-            // With fewer than three replicas the topic inherits its minimum, which then rises as the topic grows.
-            .. replicas < 3 ? [] : new[] { (MinInSync.Key, $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}") },
-            ("max.message.bytes", $"{AmqpMessage.BodyBytesMax + (1 << 20)}"),
-            ("segment.bytes", $"{128 << 20}"),
-        ];
-        return new()
-        {
-            Name = queue.Record.Topic,
-            NumPartitions = 1,
-            ReplicationFactor = (short)replicas,
-            TargetReplicationFactor = QueueResources.TargetReplicationFactorIn(node.Image, node.Config),
-            Configs =
-            [
-                .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Key, Value = setting.Value }),
-            ],
-        };
-    }
+    private static ManagedTopic TopicFor(AmqpQueue queue) => ManagedTopic.Queue(queue.Record.Topic, queue.Id, MessageBytesMax);
 
-    /// <summary>Builds the creation request for a delayed exchange's topic. Its retention never deletes pending messages.</summary>
-    private CreateTopicsRequest.CreatableTopic DelayTopicFor(AmqpQueue queue)
-    {
-        var topic = TopicFor(queue);
-        topic.Name = queue.Record.DelayTopic;
-        topic.Configs.Find(setting => setting.Name == "retention.ms")!.Value = "600000";
-        topic.Configs.Add(new() { Name = "exchange.type", Value = "fanout" });
-        topic.Configs.Add(new() { Name = "exchange.bindings", Value = queue.Record.Topic });
-        return topic;
-    }
+    private static ManagedTopic DelayTopicFor(AmqpQueue queue) =>
+        ManagedTopic.QueueDelay(queue.Record.DelayTopic, queue.Id, queue.Record.Topic, MessageBytesMax);
 
     private List<TopicImage> OwnTopics(AmqpQueue queue) =>
         [.. new[] { queue.IsDelayQueue ? queue.FindWriteTopic(node.Image) : null, FindOwnTopic(queue) }.OfType<TopicImage>()];
 
-    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => ConfigureAsync(GroupOf(queue), [(QueueResources.IdKey, id)]);
+    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => ConfigureAsync(GroupOf(queue), [(AmqpTopics.QueueIdKey, id)]);
 
     /// <summary>Alters the settings of a topic or group. A null value removes its key.</summary>
     private async Task<ErrorCode> ConfigureAsync(ConfigResource resource, IEnumerable<(string Key, string? Value)> settings)

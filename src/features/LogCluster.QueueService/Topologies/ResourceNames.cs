@@ -2,6 +2,7 @@ using System.Text;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -41,10 +42,8 @@ internal static class ResourceNames
     /// </summary>
     public static string OfQueue(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash)
     {
-        var resource = Of(virtualHost, name, virtualHosts, mustHash) + QueueResources.NameSuffix;
-        return TopicNames.FaultOf(resource) is null
-            ? resource
-            : Of(virtualHost, name, virtualHosts, mustHash: true) + QueueResources.NameSuffix;
+        var resource = AmqpTopics.QueueOf(Of(virtualHost, name, virtualHosts, mustHash));
+        return TopicNames.FaultOf(resource) is null ? resource : AmqpTopics.QueueOf(Of(virtualHost, name, virtualHosts, mustHash: true));
     }
 
     /// <summary>Returns a queue's ACL name: its resource name without the additions made by <see cref="OfQueue"/>.</summary>
@@ -52,9 +51,8 @@ internal static class ResourceNames
     {
         var (prefix, resource) = (PrefixOf(queue.VirtualHost), queue.Resource);
         var plain = prefix + queue.Name;
-        if (resource == plain || !resource.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
+        if (resource == plain || AmqpTopics.StemOf(resource) is not { } stem)
             return resource;
-        var stem = resource[..^QueueResources.NameSuffix.Length];
         return TopicNames.FaultOf(plain) is null && stem == prefix + Hashed(queue.Name, StemLengthMax, IsOfTopic) ? plain : stem;
     }
 

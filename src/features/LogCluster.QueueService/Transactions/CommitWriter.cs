@@ -131,8 +131,7 @@ internal sealed class CommitWriter(
         if (queue.FindWriteTopic(node.Image) is not { } topic)
             return topology.FindQueue(queue.Id) is null ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition;
 
-        // An exchange would trust the headers of a node.
-        if (node.Image.IsExchange(topic.Name) && batch.Exists(send => !send.Queue.IsDelayQueue))
+        if (batch.Select(send => send.Queue).Distinct().Any(one => !one.CanWriteTo(topic, node.Image)))
             return ErrorCode.InvalidTopicException;
 
         // The batch exists twice: as built, and in its request.

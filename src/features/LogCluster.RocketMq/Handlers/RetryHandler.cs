@@ -31,7 +31,7 @@ internal sealed class RetryHandler(
         var (command, group) = (request.Command, request.Group(GroupAccess.CheckGroupCommit, field: "group"));
         var position = PhysicalOffset.From(command.Long("offset"));
         var (queue, message) = await FindFailedAsync(request, group, position);
-        if (queue.Topic != group + RocketMqTopics.RetrySuffix)
+        if (queue.Topic != RocketMqTopics.RetriesOf(group))
             message.Properties[PropertyNames.RetryTopic] = Names.WireTopic(queue.Topic);
         message.Properties.TryAdd(PropertyNames.OriginId, PhysicalOffset.MessageIdOf(request.Client.StoreHost, position.Value));
         var level = command.Int("delayLevel", fallback: 0) is not 0 and var chosen ? chosen : FirstLevel + (long)message.Attempts;
@@ -91,7 +91,7 @@ internal sealed class RetryHandler(
     {
         string[] named = request.Command.Optional("originTopic") is { } name ? [Names.KafkaTopic(name)] : [];
         if (position.IsRetry)
-            return named.Where(RocketMqTopics.IsRetry).DefaultIfEmpty(group + RocketMqTopics.RetrySuffix);
+            return named.Where(RocketMqTopics.IsRetry).DefaultIfEmpty(RocketMqTopics.RetriesOf(group));
         var subscriptions = groups.Find(group)?.MemberOf(request.Client)?.Subscriptions ?? [];
         var subscribed = subscriptions.Select(one => one.Topic).Where(topic => !RocketMqTopics.IsRetry(topic)).ToList();
         return hasId ? subscribed.OrderBy(topic => !named.Contains(topic)).Union(named, StringComparer.Ordinal)
@@ -105,12 +105,12 @@ internal sealed class RetryHandler(
     {
         var source = message[PropertyNames.RetryTopic] is { } name ? Names.KafkaTopic(name) : null;
         // A dead letter requires the retry topic too, because a redrive sends it there.
-        var retries = await provisioner.OfGroupAsync(request, group + RocketMqTopics.RetrySuffix, source);
+        var retries = await provisioner.OfGroupAsync(request, RocketMqTopics.RetriesOf(group), source);
         if (timing is [_, ..])
             return (await store.DeferAsync(request, retries, partition: 0, message, timing)).Offset;
         if (timing is [])
             return await store.AppendAsync(request, retries, partition: 0, [MessageRecords.ToRecord(message)]);
-        var deadLetters = await provisioner.OfGroupAsync(request, group + RocketMqTopics.DeadLetterSuffix, source);
+        var deadLetters = await provisioner.OfGroupAsync(request, RocketMqTopics.DeadLettersOf(group), source);
         var reason = $"group {group} failed to process it in {Plural.Of(message.Attempts, "attempt")}";
         return await store.AppendAsync(
             request,

@@ -87,7 +87,7 @@ internal sealed class TopicAdminHandler(
     /// <summary>Handles the requests 206 and 224. Tools find groups by their retry topics, so each group has one in the list.</summary>
     public async Task<Command> ListAsync(Request request)
     {
-        var retries = (await coordinator.ListAsync(request)).Select(group => group + RocketMqTopics.RetrySuffix);
+        var retries = (await coordinator.ListAsync(request)).Select(RocketMqTopics.RetriesOf);
         return RespondWithList(
             topics.VisibleTo(request).Select(topic => topic.Name).Union(retries, StringComparer.Ordinal).Select(Names.WireTopic)
         );

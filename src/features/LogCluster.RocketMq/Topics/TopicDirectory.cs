@@ -46,7 +46,7 @@ internal sealed class TopicDirectory(RocketMqContext node)
         else
             request.Require(operation, Resource.Topic(topic));
         return FindObstacle(topic) is { } obstacle
-            ? throw new RemotingException(ResponseCode.NoPermission, $"RocketMQ clients cannot use {topic}, because {obstacle}.")
+            ? throw new RemotingException(ResponseCode.NoPermission, $"RocketMQ clients cannot use this topic: {obstacle}")
             : found;
     }
 
@@ -73,10 +73,9 @@ internal sealed class TopicDirectory(RocketMqContext node)
     }
 
     private string? FindObstacle(string topic) =>
-        node.Services.Partitions.FindSystemTopic(topic) is not null ? "it is a system topic"
-        : node.Services.Partitions.IsOfQueue(topic) ? "it belongs to an AMQP queue"
-        : RocketMqTopics.OwnerOf(topic) is { Type: ResourceType.Topic } ? "its name is reserved"
-        : node.Image.FindTopic(topic)?.Partitions.Count > PhysicalOffset.PendingPartition ? "it has too many partitions"
+        node.Image.RoleOf(topic).Refuses(TopicOperation.ServeRocketMq) is { } fault ? fault.Message
+        : TopicKinds.SuggestedBy(topic) == TopicKind.RocketMqDelay ? $"the name {topic} is reserved."
+        : node.Image.FindTopic(topic)?.Partitions.Count > PhysicalOffset.PendingPartition ? $"{topic} has too many partitions."
         : null;
 
     /// <summary>The lookups that are cached for one metadata image.</summary>
@@ -87,9 +86,7 @@ internal sealed class TopicDirectory(RocketMqContext node)
         public ConcurrentDictionary<string, DeliveryTarget> Targets { get; } = new(StringComparer.Ordinal);
 
         public ILookup<long, TopicImage> Exchanges =>
-            field ??= image
-                .Topics.Values.Where(topic => RocketMqResources.OwnerOf(topic.Name, image) is { Type: ResourceType.Topic })
-                .ToLookup(HandleOf);
+            field ??= image.Topics.Values.Where(topic => image.RoleOf(topic.Name).Kind == TopicKind.RocketMqDelay).ToLookup(HandleOf);
     }
 }
 

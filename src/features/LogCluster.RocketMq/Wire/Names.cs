@@ -21,7 +21,7 @@ internal static class Names
     private const string DeadLetterPrefix = "%DLQ%";
     private const int IdLengthMax = 255;
 
-    private static readonly int GroupLengthMax = TopicNames.LengthMax - (RocketMqTopics.RetrySuffix + RocketMqTopics.ExchangeSuffix).Length;
+    private static readonly int GroupLengthMax = TopicNames.LengthMax - RocketMqTopics.ExchangeOf(RocketMqTopics.RetriesOf("")).Length;
 
     private static readonly SearchValues<char> Legal = SearchValues.Create(
         "%-_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
@@ -30,9 +30,9 @@ internal static class Names
     public static string KafkaGroup(string name) => Map(name, "group", GroupLengthMax);
 
     public static string KafkaTopic(string name) =>
-        name.StartsWith(RetryPrefix, StringComparison.Ordinal) ? KafkaGroup(name[RetryPrefix.Length..]) + RocketMqTopics.RetrySuffix
+        name.StartsWith(RetryPrefix, StringComparison.Ordinal) ? RocketMqTopics.RetriesOf(KafkaGroup(name[RetryPrefix.Length..]))
         : name.StartsWith(DeadLetterPrefix, StringComparison.Ordinal)
-            ? KafkaGroup(name[DeadLetterPrefix.Length..]) + RocketMqTopics.DeadLetterSuffix
+            ? RocketMqTopics.DeadLettersOf(KafkaGroup(name[DeadLetterPrefix.Length..]))
         : Map(name, "topic", TopicNames.LengthMax) is var topic && RocketMqTopics.OwnerOf(topic) is null ? topic
         : throw RemotingException.Invalid($"The topic name {name} is reserved.");
 

@@ -2,6 +2,7 @@ using LogCluster.Backup.Restoring;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Standby.Following;
 
@@ -73,7 +74,7 @@ internal sealed class IndexedPoint(SyncPoint sync)
             ReplicaThrottle.IsKey(setting.Name) || (keepsTiering && RestoreContents.IsOfTiering(setting.Name));
 
         ConfigRecord Translate(ConfigRecord setting) =>
-            setting.Name == QueueResources.IdKey && Uuid.TryParse(setting.Value, out var id)
+            setting.Name == AmqpTopics.QueueIdKey && Uuid.TryParse(setting.Value, out var id)
                 ? resource.ToRecord(setting.Name, $"{LocalIdOf(id)}")
                 : setting;
     }

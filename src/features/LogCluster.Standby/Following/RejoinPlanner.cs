@@ -37,7 +37,7 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
         await FindCommonOffsetsAsync(shared);
         if (!source.PartitionsIn(await source.DescribeAsync([topic.Name])).ContainsKey(new(saved.Id, 0)))
             throw new RetryLaterException($"the source has just changed {topic.Name}");
-        var isTrimmed = node.IsOfQueue(topic.Name) || node.Image.IsExchange(topic.Name);
+        var isTrimmed = node.Image.RoleOf(topic.Name) is { IsOfQueue: true } or { IsExchange: true };
         shared.ForEach(pair => common[pair.Log.Partition] = pair.CommonOffset);
         var obstacle =
             isTrimmed ? "queues and exchanges remove messages independently in each cluster"

@@ -1,6 +1,7 @@
 using LogCluster.Backup.Restoring;
 using LogCluster.Core.Security;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 using LogCluster.Standby.Runtime;
 
 namespace LogCluster.Standby.Promoting;
@@ -66,7 +67,7 @@ internal sealed class MetadataReplacement(StandbyContext node, StandbyState stat
         from name in state.IsKafka ? [] : groups.Distinct(StringComparer.Ordinal)
         let resource = new ConfigResource(ConfigResource.GroupType, name)
         from change in RestoredRecords.ChangesTo([.. saved.Settings[resource]], resource, _image)
-        where change.Name != QueueResources.IdKey
+        where change.Name != AmqpTopics.QueueIdKey
         select change;
 
     private bool IsPreserved(string user) => _preserved.Contains(Principal.User(user));

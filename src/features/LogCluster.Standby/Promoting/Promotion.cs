@@ -1,5 +1,6 @@
 using LogCluster.Backup.Restoring;
 using LogCluster.Node.Runtime;
+using LogCluster.Rules;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
@@ -91,10 +92,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     }
 
     /// <summary>Returns the offset gap of a topic. Only the nodes keep positions in queues, exchanges and system topics.</summary>
-    private int GapOf(string topic) =>
-        node.IsOfQueue(topic) || node.Image.IsExchange(topic) || SystemTopic.Find(topic, node.Image) is not null
-            ? 0
-            : state.Promotion!.OffsetGap;
+    private int GapOf(string topic) => !node.Image.RoleOf(topic).HasClientPositions ? 0 : state.Promotion!.OffsetGap;
 
     private IEnumerable<LogOffset> FinishOf(AssessedTopic topic, Assessment assessment) =>
         from log in assessment.Logs.Require(topic.Image)
@@ -197,7 +195,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     private Task DetachAsync(AssessedTopic topic, Assessment assessment)
     {
         var changes = new TopicChanges(node, state, node.Image);
-        return HasMessages(topic, assessment) ? changes.SetAsync(topic.Name, QueueResources.IdKey, null) : changes.DeleteAsync(topic.Name);
+        return HasMessages(topic, assessment) ? changes.SetAsync(topic.Name, AmqpTopics.QueueIdKey, null) : changes.DeleteAsync(topic.Name);
     }
 
     /// <summary>

@@ -36,7 +36,7 @@ internal sealed class StandbyContext : BackupContext
 
     public List<TopicImage> SelectedBy(StandbyState state) => [.. Image.Topics.Values.Where(topic => state.Selects(topic.Name))];
 
-    public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), Image) is not null;
+    public bool IsOfQueue(string topic) => Image.RoleOf(topic).IsOfQueue;
 
     /// <summary>Throws <see cref="RetryLaterException"/> if a step comes from a deposed coordinator.</summary>
     public void RequireEpoch(long epoch)

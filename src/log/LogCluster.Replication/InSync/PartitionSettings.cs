@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Records;
 using LogCluster.Storage;
@@ -42,6 +43,12 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
 
     /// <summary>Whether a declared queue owns the topic, so that its length limits apply to producers.</summary>
     public bool IsOfQueue { get; init; }
+
+    /// <summary>The error for every producer if the topic's kind accepts none; otherwise null.</summary>
+    public Fault? ProduceFault { get; init; }
+
+    /// <summary>Whether producers require CLUSTER_ACTION in addition to their permission on the topic.</summary>
+    public bool RequiresClusterAction { get; init; }
 
     /// <summary>The topic's schema validation settings; null if it requires no schemas.</summary>
     public SchemaDemand? Schemas { get; init; }

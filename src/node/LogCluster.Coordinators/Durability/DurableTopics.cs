@@ -36,7 +36,7 @@ public sealed class DurableTopics
             var (topic, wasDurable) = (image.FindTopic(id), _ids.ContainsKey(id));
             if (
                 topic is not null
-                && SystemTopic.Find(topic.Name, image) is null
+                && image.RoleOf(topic.Name).System is null
                 && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))) is { IsDurable: true } configs
             )
                 _ids[id] = configs.FlushMessages == 1 || configs.Effective("flush.policy").Source != ConfigSource.Default;

@@ -6,7 +6,7 @@ namespace LogCluster.Metadata.Configuration;
 public sealed class ExchangeSettings
 {
     public const string KeyPrefix = "exchange.";
-    public const string TypeKey = "exchange.type";
+    public const string TypeKey = TopicKinds.ExchangeTypeKey;
     public const string BindingsKey = "exchange.bindings";
 
     /// <summary>The deduplication window of an AMQP delay queue. It covers the retries of a sender after a long outage.</summary>

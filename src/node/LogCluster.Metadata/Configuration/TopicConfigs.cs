@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Globalization;
 using LogCluster.Core;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Configuration;
 
@@ -26,11 +27,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             .Of(ConfigScope.Topic)
             .Where(definition => !definition.IsInternal)
             .Where(definition => overrides.ContainsKey(ExchangeSettings.TypeKey) || !IsOfExchange(definition.Name))
-            .Where(definition =>
-                definition.Name
-                    is not ("amqp.queue.id" or "rocketmq.managed" or "rocketmq.source.topics" or "restore.source" or "restore.incomplete")
-                || overrides.ContainsKey(definition.Name)
-            )
+            .Where(definition => overrides.ContainsKey(definition.Name) || !IsMarker(definition.Name))
             .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
 
     public string? Text(string key) => Effective(key).Value;
@@ -122,6 +119,9 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             ? "Without remote.storage.enable the topic loses its records in tiered storage. "
                 + "If you want that, also set remote.log.delete.on.disable=true."
             : null;
+
+    private static bool IsMarker(string key) =>
+        key is "restore.source" or "restore.incomplete" || TopicKinds.MarkerKeys.Contains(key, StringComparer.Ordinal);
 
     private static bool IsOn(IReadOnlyDictionary<string, string> overrides, string key) =>
         bool.TryParse(overrides.GetValueOrDefault(key), out var isOn) && isOn;

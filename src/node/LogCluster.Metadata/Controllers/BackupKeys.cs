@@ -29,8 +29,7 @@ public static class BackupKeys
     /// <summary>
     /// Returns whether a backup can copy a topic's log. It excludes topics being restored, and system topics whose state is saved instead.
     /// </summary>
-    public static bool Covers(TopicImage topic, MetadataImage image) =>
-        SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsHidden(topic.Name);
+    public static bool Covers(TopicImage topic, MetadataImage image) => image.RoleOf(topic.Name).Refuses(TopicOperation.BackUp) is null;
 
     /// <summary>
     /// Returns whether the include and exclude patterns select a topic for backup. A RocketMQ exchange follows its topic. The schema

@@ -92,8 +92,11 @@ public sealed class ClusterController : IStateMachine
     private void ScheduleDefaults(HostTimers timers, long delayMs) => timers.Schedule(delayMs, () =>
         {
             ScheduleDefaults(timers, DefaultsIntervalMs);
-            // Growth decides on the current minimum, so it waits for the next pass if that changes.
-            var records = StoredMinInSync.Update(_state) is [_, ..] update ? update : new ReplicaGrowth(_state).Decide();
+            // Each step decides on the current minima, so it waits for the next pass if an earlier step changes them.
+            var records =
+                StoredMinInSync.Update(_state) is [_, ..] update ? update
+                : _state.Derived.Decide(Image, _state.Defaults.Config) is [_, ..] raised ? raised
+                : new ReplicaGrowth(_state).Decide();
             return new MetadataDecision<NoReply>(default, records);
         });
 
@@ -158,10 +161,12 @@ public sealed class ClusterController : IStateMachine
         Caller? caller = null,
         bool isOfNode = false
     ) =>
-        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode)
-        {
-            WallClockMs = _timers?.WallClockMs ?? 0,
-        }.Decide(request);
+        WithDerived(
+            new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode)
+            {
+                WallClockMs = _timers?.WallClockMs ?? 0,
+            }.Decide(request)
+        );
 
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) =>
         new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);
@@ -184,10 +189,13 @@ public sealed class ClusterController : IStateMachine
         IncrementalAlterConfigsRequest request,
         Caller? caller = null,
         bool isOfNode = false
-    ) => new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode).Decide(request);
+    ) => WithDerived(new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode).Decide(request));
 
     public Decision<AlterConfigsResponse> AlterConfigs(AlterConfigsRequest request, Caller? caller = null) =>
-        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode: false).Decide(request);
+        WithDerived(new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode: false).Decide(request));
+
+    private MetadataDecision<TResponse> WithDerived<TResponse>(MetadataDecision<TResponse> decision) =>
+        _state.Derived.Follow(decision, Image, _state.Defaults);
 
     private OwnerClaims ClaimsOf(Caller? caller) =>
         new(RoutePermissions.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));

@@ -88,14 +88,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
     {
         if (FaultOf(resource, values) is { } fault)
             return fault;
-        if (!isOfNode && QueueResources.FaultOfChange(image, resource, values, namesRemovals: isIncremental) is { } harm)
-            return harm;
-        if (!isOfNode && RocketMqResources.FaultOfChange(image.ConfigsOf(resource), values) is { } managed)
-            return managed;
-        if (!isOfNode && BackupKeys.FaultOfChange(image.ConfigsOf(resource), values) is { } forged)
-            return forged;
-        if (StandbyTopics.FaultOfChange(resource, values, image) is { } ofStandby)
-            return ofStandby;
+        var protection = new ProtectedSettings(image, resource, values) { IsOfNode = isOfNode };
+        if (protection.CheckChange(node, namesRemovals: isIncremental) is { } forbidden)
+            return forbidden;
         // An appended list may be too long for a record.
         if (values.FirstOrDefault(pair => Encoding.UTF8.GetByteCount(pair.Value) > WireLimits.StringBytesMax).Key is { } tooLong)
             return new Fault(
@@ -190,8 +185,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return new Fault(ErrorCode.InvalidConfig, loss);
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
-            : SystemTopic.Find(topic, image)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
-                ?? _exchanges.Add(topic, values);
+            : _exchanges.Add(topic, values);
     }
 
     /// <summary>

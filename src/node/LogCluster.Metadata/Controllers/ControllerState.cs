@@ -36,6 +36,8 @@ internal sealed class ControllerState
 
     public DeletedEpochs DeletedEpochs { get; } = new();
 
+    public DerivedTopics Derived { get; } = new();
+
     /// <summary>Called whenever a tenant limit rejects a request.</summary>
     public Action<TenantLimit>? LimitReport { get; init; }
 
@@ -71,7 +73,15 @@ internal sealed class ControllerState
     public void Apply(IMetadataRecord record, long offset)
     {
         if (record is RemoveTopicRecord removed && Image.FindTopic(removed.TopicId) is { } topic)
+        {
             DeletedEpochs.Add(topic);
+            Derived.OnChanged(topic.Name, exists: false);
+        }
+
+        if (record is TopicRecord created)
+            Derived.OnChanged(created.Name, exists: true);
+        if (record is ConfigRecord { ResourceType: ConfigResource.TopicType, Value: not null } setting)
+            Derived.OnChanged(setting.ResourceName, exists: true);
         _builder.Apply(record);
         NextOffset = offset + 1;
         _isStale = true;
@@ -99,6 +109,7 @@ internal sealed class ControllerState
         _builder.Reset();
         _uncleanElections.Clear();
         Sessions.Reset();
+        Derived.Reset();
         LogEnds = null;
         _image = MetadataImage.Empty;
         _isStale = false;

@@ -21,8 +21,11 @@ internal sealed class ExchangeGraph(MetadataImage image)
     /// </summary>
     public Fault? Add(string topic, IReadOnlyDictionary<string, string> values)
     {
-        var isExchange = values.ContainsKey(ExchangeSettings.TypeKey);
-        if (image.FindTopic(topic) is not null && isExchange != image.IsExchange(topic))
+        var isExchange = values.ContainsKey(TopicKinds.ExchangeTypeKey);
+        if (
+            image.FindTopic(topic) is not null
+            && isExchange != image.ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(TopicKinds.ExchangeTypeKey)
+        )
             return Invalid(
                 isExchange
                     ? "Only a new topic can become an exchange."
@@ -37,15 +40,16 @@ internal sealed class ExchangeGraph(MetadataImage image)
         )
             return Invalid($"{ExchangeSource.Key} cannot change after the exchange was created.");
         var targets = TargetsIn(values).ToList();
-        if (
-            targets
-                .Append(topic)
-                .FirstOrDefault(name =>
-                    TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is not null || name == TopicNames.Metadata
-                ) is
-            { } bad
-        )
+        if (targets.Append(topic).FirstOrDefault(name => TopicNames.FaultOf(name) is not null || name == TopicNames.Metadata) is { } bad)
             return Invalid($"'{Excerpt.Of(bad)}' is not the name of an ordinary topic.");
+        if (image.RoleOf(topic).System is not null)
+            return Invalid($"'{topic}' is not the name of an ordinary topic.");
+        var added = targets.Except(TargetsIn(image.ConfigsOf(ConfigResource.Topic(topic))), StringComparer.Ordinal);
+        if (
+            added.Select(name => image.RoleOf(name).Refuses(TopicOperation.ReceiveFromExchange)).FirstOrDefault(one => one is not null) is
+            { } refusal
+        )
+            return refusal;
         var seen = new HashSet<string>(StringComparer.Ordinal);
         if (targets.Find(target => Reaches(target, topic, seen)) is { } circular)
             return Invalid($"That would be a cycle: records for {circular} would come back to {topic}.");

@@ -42,7 +42,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     {
         if (_image.FindTopic(wanted.Name) is not { } topic)
             return Fault.UnknownTopic with { Message = null };
-        if (!IsOfStandby && StandbyTopics.FaultOfCreation(topic.Name, _image) is { } foreign)
+        var role = _image.RoleOf(topic.Name);
+        if (!IsOfStandby && role.AvailabilityRefuses(TopicOperation.AddPartitions) is { } foreign)
             return foreign;
         var present = topic.Partitions.Count;
         if (wanted.Count == present)
@@ -55,21 +56,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             );
         }
 
-        if (QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), _image) is not null)
-            return new Fault(ErrorCode.InvalidPartitions, "The topic of an AMQP queue has one partition, to preserve message order.");
-        if (RocketMqResources.OwnerOf(topic.Name, _image) is not null)
-            return new Fault(
-                ErrorCode.InvalidPartitions,
-                "The retry, dead-letter and delay topics of RocketMQ clients have one partition."
-            );
-        if (state.Image.IsExchange(topic.Name))
-            return new Fault(
-                ErrorCode.InvalidPartitions,
-                "The partition count of an exchange cannot change, because cancellations would no longer reach their messages."
-            );
-        if (SystemTopic.Find(topic.Name, _image) is { } system)
-            return system.RepartitionFault;
-
+        if (role.KindRefuses(TopicOperation.AddPartitions) is { } fixedCount)
+            return fixedCount;
         var added = wanted.Count - present;
         if (wanted.Assignments is { } assignments && assignments.Count != added)
         {

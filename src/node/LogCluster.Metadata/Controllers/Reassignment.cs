@@ -164,8 +164,7 @@ internal sealed class Reassignment(ControllerState state)
     }
 
     private bool MayGrow(TopicImage topic, PartitionImage partition) =>
-        _image.IsFinalizedAt(ReleaseLevel.V013)
-        && (partition.TargetReplicationFactor > 0 || SystemTopic.Find(topic.Name, _image) is not null);
+        _image.IsFinalizedAt(ReleaseLevel.V013) && (partition.TargetReplicationFactor > 0 || _image.RoleOf(topic.Name).System is not null);
 
     private static ListPartitionReassignmentsResponse.OngoingPartitionReassignment Describe(int index, PartitionImage partition) =>
         new()

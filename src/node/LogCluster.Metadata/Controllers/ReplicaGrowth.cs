@@ -59,7 +59,7 @@ internal sealed class ReplicaGrowth(ControllerState state)
     private IEnumerable<(TopicImage Topic, int Index, int Target)> UserCandidates() =>
         from key in state.Index.BelowTarget(replicasMax: _image.Brokers.Count - 1)
         let topic = _image.FindTopic(key.TopicId)!
-        where SystemTopic.Find(topic.Name, _image) is null
+        where _image.RoleOf(topic.Name).System is null
         select (topic, key.Partition, (int)topic.Partitions[key.Partition].TargetReplicationFactor);
 
     /// <summary>
@@ -69,7 +69,7 @@ internal sealed class ReplicaGrowth(ControllerState state)
     private IEnumerable<(TopicImage Topic, int Index, int Target)> SystemCandidates() =>
         from kind in SystemTopic.All
         let topic = _image.FindTopic(kind.Name)
-        where topic is not null && SystemTopic.Find(kind.Name, _image) is not null
+        where topic is not null && _image.RoleOf(kind.Name).System is not null
         where topic.Partitions.Values.All(partition => _view.IsActive(partition.Leader))
         let configured = ConfiguredFactorOf(kind, _view.Config)
         let usual = _view.Config.Int(kind.ReplicationKey)
@@ -127,7 +127,7 @@ internal sealed class ReplicaGrowth(ControllerState state)
     /// </summary>
     private void RemoveGeneratedMinimum(TopicImage topic)
     {
-        var (resource, key) = (ConfigResource.Topic(topic.Name), SystemTopic.Find(topic.Name, _image)!.MinInSyncKey);
+        var (resource, key) = (ConfigResource.Topic(topic.Name), _image.RoleOf(topic.Name).System!.MinInSyncKey);
         var generated = key is null ? "1" : NodeConfig.Defaults.Text(key);
         if (_image.ConfigsOf(resource).GetValueOrDefault(MinInSync.Key) != generated || (key is not null && _view.Config.IsGiven(key)))
             return;

@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
@@ -48,33 +47,7 @@ public static class StandbyTopics
     /// </summary>
     public static bool HasForeignQueues(this MetadataImage image) =>
         (image.Standby.IsStandby() || image.Standby.Role == StandbyRole.Fenced)
-        && (
-            image.Standby.Include is []
-            || image.Topics.Keys.Any(name =>
-                QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null && image.Standby.Selects(name)
-            )
-        );
-
-    /// <summary>Returns POLICY_VIOLATION if a topic or its new partitions would exist in only one cluster of the pair.</summary>
-    public static Fault? FaultOfCreation(string topic, MetadataImage image) =>
-        image.IsFenced(topic)
-            ? new(ErrorCode.PolicyViolation, "This cluster is fenced. Use the primary cluster, or run logctl standby unfence.")
-            : FaultOfChange(topic, image);
-
-    /// <summary>Returns POLICY_VIOLATION for a change to a standby's topic.</summary>
-    internal static Fault? FaultOfChange(string topic, MetadataImage image) =>
-        image.IsStandbyCopy(topic)
-            ? new(ErrorCode.PolicyViolation, $"This cluster is a standby for {Excerpt.Of(topic)}. Make the change in the source cluster.")
-            : null;
-
-    /// <summary>Validates new settings. Only the replication throttles of a copy may change, because they name local brokers.</summary>
-    internal static Fault? FaultOfChange(ConfigResource resource, IReadOnlyDictionary<string, string> values, MetadataImage image)
-    {
-        var old = image.ConfigsOf(resource);
-        var changed = old.Keys.Concat(values.Keys).Where(key => old.GetValueOrDefault(key) != values.GetValueOrDefault(key));
-        var isOfTopic = resource.Type == ConfigResource.TopicType && !changed.All(ReplicaThrottle.IsKey);
-        return FaultOfChange(old, values) ?? (isOfTopic ? FaultOfChange(resource.Name, image) : null);
-    }
+        && (image.Standby.Include is [] || image.Topics.Keys.Any(name => image.RoleOf(name).IsOfQueue && image.Standby.Selects(name)));
 
     /// <summary>Returns INVALID_CONFIG for a change to one of the <see cref="StandbyKeys"/>.</summary>
     internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>

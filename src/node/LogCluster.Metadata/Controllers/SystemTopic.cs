@@ -7,13 +7,8 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// A topic in which the cluster stores its own state. The static properties are the table of these topics, and every protection of them
-/// starts with a lookup in it. Immutable. These rules apply to all rows:
-/// <list type="bullet">
-/// <item>Clients cannot delete its records, add partitions, enable tiered storage, or change a required setting.</item>
-/// <item>It cannot back a queue, receive messages from an exchange or dead letters, or join a client's transaction.</item>
-/// <item>Producers are rejected if it is internal, and otherwise need CLUSTER_ACTION.</item>
-/// </list>
+/// A topic in which the cluster stores its own state. The static properties define these topics, and each has a row in the
+/// <see cref="TopicTable"/>. Immutable.
 /// </summary>
 public sealed class SystemTopic
 {
@@ -28,7 +23,7 @@ public sealed class SystemTopic
             IsInternal = true,
             RequiredSettings = [(PolicyKey, "compact")],
             DefaultSettings = [("compression.type", "producer")],
-            FindDependent = FindQueues,
+            Dependent = Queues,
         };
 
     public static SystemTopic Transactions { get; } =
@@ -50,7 +45,7 @@ public sealed class SystemTopic
             RequiredSettings = [(PolicyKey, "delete"), (RetentionKey, "-1")],
             MinInSyncKey = "share.coordinator.state.topic.min.isr",
             DefaultSettings = [("compression.type", "producer")],
-            FindDependent = FindQueues,
+            Dependent = Queues,
         };
 
     /// <summary>The AMQP exchanges, queues and bindings. Kafka never reads this topic.</summary>
@@ -62,7 +57,7 @@ public sealed class SystemTopic
             PartitionCount = 1,
             RequiredSettings = [(PolicyKey, "compact"), ("delete.retention.ms", "3600000")],
             DefaultSettings = [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", $"{8 << 20}")],
-            FindDependent = FindQueues,
+            Dependent = Queues,
         };
 
     /// <summary>The list of remote segments (KIP-405). Kafka brokers create and write this topic as ordinary clients.</summary>
@@ -72,10 +67,10 @@ public sealed class SystemTopic
             IsAlwaysDurable = true,
             IgnoresRetention = true,
             RequiredSettings = [(PolicyKey, "delete"), (RetentionKey, "-1"), ("retention.bytes", "-1")],
-            FindDependent = (name, image) =>
-                image.Configs.Values.Any(TopicConfigs.IsTiered)
-                    ? $"The topics with remote.storage.enable need {name}. Delete them first."
-                    : null,
+            Dependent = (
+                new("a topic uses tiered storage", role => role.Image.Configs.Values.Any(TopicConfigs.IsTiered)),
+                "The topics with remote.storage.enable need {topic}. Delete them first."
+            ),
         };
 
     /// <summary>The schema registry's data. While no broker runs the registry, it is an ordinary topic for other registries.</summary>
@@ -91,11 +86,10 @@ public sealed class SystemTopic
             RequiresTwoCopies = true,
             DefaultSettings = [("flush.policy", "group"), ("segment.bytes", $"{64 << 20}"), ("unclean.leader.election.enable", "false")],
             // The registry does not use a topic with several partitions, and only a deletion can repair one.
-            FindDependent = (name, image) =>
-                image.FindTopic(name) is { Partitions.Count: > 1 }
-                    ? null
-                    : $"The schema registry requires {name}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all "
-                        + "brokers first.",
+            Dependent = (
+                new("it has one partition", role => role.Image.FindTopic(role.Name) is not { Partitions.Count: > 1 }),
+                $"The schema registry requires {{topic}}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all brokers first."
+            ),
         };
 
     /// <summary>The latest sync point of a standby, in chunks. Its leader deletes the earlier ones.</summary>
@@ -109,14 +103,23 @@ public sealed class SystemTopic
             RequiredSettings = [(PolicyKey, "delete")],
             RequiresTwoCopies = true,
             DefaultSettings = [("segment.bytes", $"{8 << 20}"), ("unclean.leader.election.enable", "false")],
-            FindDependent = (name, image) => image.Standby.IsCoordinated() ? $"The standby requires {name}." : null,
+            Dependent = (new("the cluster is a standby", role => role.Image.Standby.IsCoordinated()), "The standby requires {topic}."),
         };
 
     public static IReadOnlyList<SystemTopic> All => Table;
 
     private static SystemTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas, SyncPoints];
 
+    private static (RestrictionScope, string) Queues =>
+        (
+            new("a durable AMQP queue exists", role => QueueResources.HasQueues(role.Image)),
+            "Durable AMQP queues require {topic}. Delete them first."
+        );
+
     public string Name { get; }
+
+    /// <summary>The topic's row in the <see cref="TopicTable"/>.</summary>
+    public TopicRules Rules => field ??= TopicTable.RowOf(this);
 
     /// <summary>Kafka's flag for a topic that only coordinators append to. Clients hide such topics.</summary>
     public bool IsInternal { get; private init; }
@@ -142,12 +145,8 @@ public sealed class SystemTopic
     /// <summary>Whether a topic with three replicas gets <c>min.insync.replicas=2</c> even if the cluster's value is lower.</summary>
     private bool RequiresTwoCopies { get; init; }
 
-    /// <summary>The error for a request that adds partitions.</summary>
-    public Fault RepartitionFault =>
-        new(Rejection ?? ErrorCode.InvalidPartitions, $"{Name} must keep its partition count, or the cluster loses track of {Contents}.");
-
     /// <summary>A description of the topic's contents, for error messages.</summary>
-    private string Contents { get; }
+    internal string Contents { get; }
 
     /// <summary>The prefix of the broker settings for partition count, replication factor and segment size.</summary>
     private string ConfigPrefix { get; init; } = "offsets.topic";
@@ -156,27 +155,27 @@ public sealed class SystemTopic
     private int? PartitionCount { get; init; }
 
     /// <summary>The error code for all rejected changes; null for the usual code of each operation.</summary>
-    private ErrorCode? Rejection { get; init; }
+    internal ErrorCode? Rejection { get; private init; }
 
     /// <summary>The topic's additional default settings. Null if the creator must supply all settings.</summary>
     private (string Key, string Value)[]? DefaultSettings { get; init; }
 
-    /// <summary>Explains what prevents the deletion of the named topic; null if nothing does.</summary>
-    private Func<string, MetadataImage, string?> FindDependent { get; init; } = (_, _) => null;
+    /// <summary>When a feature prevents the topic's deletion, with the error message; null if it can always be deleted.</summary>
+    internal (RestrictionScope While, string Message)? Dependent { get; private init; }
 
     /// <summary>Returns the system topic definition for a name; null for an ordinary topic.</summary>
     /// <param name="node">This node's settings, for callers that run before the image contains its registration.</param>
     public static SystemTopic? Find(string? name, MetadataImage image, NodeConfig? node = null)
     {
-        var row = RowOf(name);
+        var row = Named(name);
         return row != Schemas || image.HasSchemaRegistry || node?.SchemaRegistryListener is { Length: > 0 } ? row : null;
     }
 
     /// <summary>Returns <see cref="IsInternal"/> for any topic name.</summary>
-    public static bool IsInternalName(string name) => RowOf(name) is { IsInternal: true };
+    public static bool IsInternalName(string name) => Named(name) is { IsInternal: true };
 
     /// <summary>Returns whether the records of a topic are valid in another cluster.</summary>
-    public static bool HasPortableLog(string name) => RowOf(name) is null or { IsBackedUp: true };
+    public static bool HasPortableLog(string name) => Named(name) is null or { IsBackedUp: true };
 
     /// <summary>Returns whether a name has Kafka's prefix for system topics, or collides with that prefix.</summary>
     public static bool HasReservedPrefix(string name) => name is ['_' or '.', '_' or '.', ..];
@@ -220,46 +219,14 @@ public sealed class SystemTopic
             ? [(MinInSync.Key, $"{minimum}")]
         : [];
 
-    /// <summary>Returns an error while a feature depends on the topic; null if it may be deleted.</summary>
-    public Fault? FaultOfDeletion(MetadataImage image) =>
-        FindDependent(Name, image) is { } reason ? new(Rejection ?? ErrorCode.PolicyViolation, reason) : null;
-
-    /// <summary>Returns an error for the first required setting that a request violates; null if there is none.</summary>
-    /// <param name="violates">Receives each key with its required value.</param>
-    public Fault? FaultOfSettings(Func<string, string, bool> violates) =>
-        RequiredSettings.FirstOrDefault(setting => violates(setting.Key, setting.Value)) is ({ } key, var required)
-            ? new(Rejection ?? ErrorCode.InvalidConfig, $"{Name} must have {key}={required}, or it loses {Contents}.")
+    /// <summary>Returns INVALID_PARTITIONS if the topic requires another partition count; otherwise null.</summary>
+    internal Fault? CheckPartitionCount(int count) =>
+        PartitionCount is { } required && count != required
+            ? new(ErrorCode.InvalidPartitions, $"{Name} must have {Plural.Of(required, "partition")}.")
             : null;
 
-    /// <summary>Validates the partition count and the settings of a completed creation request.</summary>
-    internal Fault? FaultOfCreation(CreateTopicsRequest.CreatableTopic topic, IReadOnlyDictionary<string, string> values)
-    {
-        if (PartitionCount is { } count && Math.Max(topic.NumPartitions, topic.Assignments.Count) != count)
-            return new(ErrorCode.InvalidPartitions, $"{Name} must have {Plural.Of(count, "partition")}.");
-        // Kafka brokers choose their own settings, which include a retention. Automatic creation sets none.
-        var isFromKafka = this == RemoteLogMetadata && values.ContainsKey(RetentionKey);
-        return FaultOfTiering(values)
-            ?? FaultOfSettings((key, required) => !isFromKafka && values.GetValueOrDefault(key)?.Trim() != required);
-    }
-
-    /// <summary>Validates a configuration change. A setting that is already wrong may keep its value.</summary>
-    internal Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>
-        FaultOfTiering(values)
-        ?? FaultOfSettings(
-            (key, required) =>
-                values.GetValueOrDefault(key) is var value && value?.Trim() != required && value != old.GetValueOrDefault(key)
-        );
-
-    private Fault? FaultOfTiering(IReadOnlyDictionary<string, string> values) =>
-        TopicConfigs.IsTiered(values)
-            ? new(ErrorCode.InvalidConfig, $"{Name} cannot have remote.storage.enable, because the brokers need it on their disks.")
-            : null;
-
-    private static string? FindQueues(string name, MetadataImage image) =>
-        QueueResources.HasQueues(image) ? $"Durable AMQP queues require {name}. Delete them first." : null;
-
-    /// <summary>Looks up a system topic by name. It allocates nothing, because it runs for every produced batch.</summary>
-    private static SystemTopic? RowOf(string? name)
+    /// <summary>Looks up a system topic by name. It allocates nothing, because it runs for every routed batch.</summary>
+    private static SystemTopic? Named(string? name)
     {
         foreach (var row in Table)
         {

@@ -10,7 +10,7 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>Decides CreateTopics (KIP-4): checks each topic as Kafka does, and creates the records of the valid ones.</summary>
-/// <param name="isOfNode">A node has made the request, so the topics may be those of AMQP queues.</param>
+/// <param name="isOfNode">A node has made the request, so the topics may be managed topics.</param>
 internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance, OwnerClaims claims, bool isOfNode)
 {
     private readonly MetadataImage _image = state.Image;
@@ -41,9 +41,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var similar = wanted.Count == 0 ? [] : _image.Topics.Keys.Where(name => wanted.Contains(TopicNames.Normalize(name)));
         // An ordinary topic's name must not collide with a system topic that does not exist yet.
         foreach (
-            var name in similar.Concat(
-                SystemTopic.All.Select(topic => topic.Name).Where(name => SystemTopic.Find(name, _image) is not null)
-            )
+            var name in similar.Concat(SystemTopic.All.Select(topic => topic.Name).Where(name => _image.RoleOf(name).System is not null))
         )
             _collisions[TopicNames.Normalize(name)] = name;
         var duplicates = request
@@ -79,25 +77,14 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.TopicAlreadyExists, $"Topic '{topic.Name}' already exists.");
         if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other) && other != topic.Name)
             return Reject(topic, ErrorCode.InvalidTopicException, $"Topic '{topic.Name}' collides with existing topic: {other}");
-        var system = SystemTopic.Find(topic.Name, _image);
-        system?.Complete(topic, _defaults.Config, _image);
+        var role = _image.RoleOf(topic.Name);
+        role.System?.Complete(topic, _defaults.Config, _image);
         var configs = topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value));
         if (TopicConfigs.Validate(_defaults.Config, configs) is { } badConfig)
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
-        if (system?.FaultOfCreation(topic, OverridesOf(topic)) is { } badShape)
-            return Reject(topic, badShape);
-        if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
-            return Reject(topic, forged);
-        if (!isOfNode && RocketMqResources.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } managed)
-            return Reject(topic, managed);
-        if (_image.IsFinalizedAt(ReleaseLevel.V012) && RocketMqResources.TakesReservedName(topic.Name, OverridesOf(topic)))
-            return Reject(
-                topic,
-                ErrorCode.InvalidTopicException,
-                $"The name '{topic.Name}' is reserved for RocketMQ's retries and delays."
-            );
-        if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)
-            return Reject(topic, reserved);
+        var protection = new ProtectedSettings(_image, ConfigResource.Topic(topic.Name), OverridesOf(topic)) { IsOfNode = isOfNode };
+        if (protection.CheckCreation(topic) is { } forbidden)
+            return Reject(topic, forbidden);
         if (!IsOfStandby && FaultOfStandby(topic) is { } foreign)
             return Reject(topic, foreign);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)
@@ -121,12 +108,12 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         // Epoch 0 shows that a queue never had another leader. A restore raises the epoch after it has filled the log.
-        var keepsEpoch =
-            topic.IsPlaceholder || topic.Configs.Exists(one => one.Name is QueueResources.IdKey or MetadataImage.RestoreIncompleteKey);
+        var kind = TopicKinds.Of(topic.Name, OverridesOf(topic));
+        var keepsEpoch = topic.IsPlaceholder || kind.IsOfQueue() || OverridesOf(topic).ContainsKey(MetadataImage.RestoreIncompleteKey);
         var firstEpoch = keepsEpoch ? 0 : TopicContinuity.NextEpochOf(_state, topic.Name);
-        var target = TargetOf(topic, system, placement[0].Length);
+        var target = TargetOf(topic, role.System, placement[0].Length);
         partitions.ForEach(partition => (partition.LeaderEpoch, partition.TargetReplicationFactor) = (firstEpoch, target));
-        if (!keepsEpoch && !IsOfStandby && !OverridesOf(topic).ContainsKey(ExchangeSettings.TypeKey))
+        if (!keepsEpoch && !IsOfStandby && !TopicTable.RowOf(kind).IsExchange)
             TopicContinuity.Continue(_state, topic.Name, partitions);
         if (!validateOnly)
             _records.AddRange([
@@ -162,7 +149,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             : Math.Max(topic.TargetReplicationFactor, (short)0);
 
     private Fault? FaultOfStandby(CreateTopicsRequest.CreatableTopic topic) =>
-        StandbyTopics.FaultOfCreation(topic.Name, _image) ?? StandbyTopics.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic));
+        _image.RoleOf(topic.Name).Refuses(TopicOperation.Create)
+        ?? StandbyTopics.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic));
 
     private Fault? PlacementOf(CreateTopicsRequest.CreatableTopic topic, out SortedDictionary<int, ImmutableArray<NodeId>> placement)
     {

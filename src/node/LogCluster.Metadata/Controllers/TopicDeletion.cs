@@ -29,15 +29,15 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         var records = new List<IMetadataRecord>();
         foreach (var topic in topics.Values)
         {
-            var refusal = SystemTopic.Find(topic.Name, image)?.FaultOfDeletion(image)
-                ?? StandbyTopics.FaultOfChange(topic.Name, image)
-                ?? RocketMqResources.FaultOfDeletion(topic.Name, image, topics.ContainsKey)
+            var role = image.RoleOf(topic.Name);
+            var deletesOwner = role.Owner is { } owner && image.FindTopic(owner.Name) is { } target && topics.ContainsKey(target.Id);
+            var refusal = role.Refuses(TopicOperation.Delete, deletesOwner ? Exemption.WithOwner : Exemption.None)
                 ?? allowance?.Spend(topic.Partitions.Count);
             AddResult(topic.Name, topic.Id, refusal);
             if (refusal is not null)
                 continue;
             records.Add(new RemoveTopicRecord { TopicId = topic.Id });
-            if (RocketMqResources.ExchangeOf(topic.Name, image) is { } exchange && !topics.ContainsKey(exchange.Id))
+            if (role.DelayTopic is { } exchange && !topics.ContainsKey(exchange.Id))
                 records.Add(new RemoveTopicRecord { TopicId = exchange.Id });
         }
 

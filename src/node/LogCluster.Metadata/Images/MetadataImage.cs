@@ -135,8 +135,6 @@ public sealed record MetadataImage
     /// Returns the restore point that a topic was restored from; null for other topics, and after an operator has resumed its retention.
     /// </summary>
     public string? RestoreSourceOf(string topic) => ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(RestoreSourceKey);
-
-    public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }
 
 /// <summary>A topic and its partitions by number. Immutable.</summary>

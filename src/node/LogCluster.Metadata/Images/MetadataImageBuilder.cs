@@ -27,6 +27,15 @@ public sealed class MetadataImageBuilder
     /// <summary>True inside a metadata transaction: the records applied so far are not a valid state of the cluster.</summary>
     public bool IsInTransaction => _inTransaction;
 
+    /// <summary>Returns the image that would result from applying records.</summary>
+    internal static MetadataImage Preview(MetadataImage image, IEnumerable<IMetadataRecord> records)
+    {
+        var builder = new MetadataImageBuilder { _image = image };
+        foreach (var record in records)
+            builder.Apply(record);
+        return builder.Build(image.NextOffset);
+    }
+
     public void Reset()
     {
         _image = MetadataImage.Empty;

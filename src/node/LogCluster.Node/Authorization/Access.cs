@@ -183,13 +183,15 @@ public readonly struct Access
     private AccessDecision Decide(AclOperation operation, Resource resource)
     {
         var decision = Policy.Decide(Acls, _caller, operation, resource);
+        // The name spares most resources a lookup.
+        var suggested = TopicKinds.SuggestedBy(resource.Name);
         if (
-            resource.Type == ResourceType.Topic
-            && _authorizer.Image is { } image
-            && RocketMqResources.OwnerOf(resource.Name, image) is { } owner
+            suggested.IsOfRocketMq()
+            && resource.Type == ResourceType.Topic
+            && _authorizer.Image?.RoleOf(resource.Name) is { Owner: { } owner } role
         )
-            return RocketMqTopics.Decide(operation, owner, RocketMqResources.SourcesOf(resource.Name, image), decision, Decide);
-        if (decision.IsAllowed && IsQueueStorage(resource))
+            return RocketMqTopics.Decide(operation, owner, owner.Type == ResourceType.Group ? role.Sources : [], decision, Decide);
+        if (decision.IsAllowed && suggested.IsOfQueue() && IsQueueStorage(resource))
             return FindDenialOfQueue(operation, resource) ?? decision;
         return
             decision is { IsAllowed: false, Rule: null }
@@ -200,8 +202,7 @@ public readonly struct Access
     }
 
     private bool IsQueueStorage(Resource storage) =>
-        QueueResources.HasSuffix(storage.Name)
-        && storage.Type is ResourceType.Topic or ResourceType.Group
+        storage.Type is ResourceType.Topic or ResourceType.Group
         && _authorizer.Image is { } image
         && QueueResources.QueueIdOf(
             new(storage.Type == ResourceType.Topic ? ConfigResource.TopicType : ConfigResource.GroupType, storage.Name),
@@ -213,9 +214,8 @@ public readonly struct Access
     private AccessDecision? FindDenialOfQueue(AclOperation operation, Resource storage)
     {
         if (
-            storage.Name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal)
-            && Acls?.Find(_caller, operation, new(storage.Type, storage.Name[..^QueueResources.NameSuffix.Length]))
-                is { Permission: PermissionType.Deny } rule
+            AmqpTopics.StemOf(storage.Name) is { } queue
+            && Acls?.Find(_caller, operation, new(storage.Type, queue)) is { Permission: PermissionType.Deny } rule
         )
             return new(false, "an ACL for its queue says so", rule);
         return

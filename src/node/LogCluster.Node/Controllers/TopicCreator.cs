@@ -3,6 +3,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Controllers;
 
@@ -50,7 +51,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     {
         var (topic, image) = (WithDefaults(name), metadata.Current);
         var hasAmqp = config.AmqpListeners is [_, ..] || image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
-        if (!hasAmqp || !name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
+        if (!hasAmqp || AmqpTopics.StemOf(name) is null)
             return topic;
         // A Kafka application must not wait for a broker that only a queue requires.
         var replicas = Math.Min(QueueResources.ReplicationFactorIn(image, config), image.Brokers.Values.Count(broker => !broker.IsFenced));
@@ -67,13 +68,13 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
             await metadata.WaitUntilAsync(image => !IsForming(image));
         var current = metadata.Current;
         foreach (var topic in request.Topics)
-            SystemTopic.Find(topic.Name, current)?.Complete(topic, config, current, settings.MakesItsOwnCluster);
+            current.RoleOf(topic.Name).System?.Complete(topic, config, current, settings.MakesItsOwnCluster);
         return request;
     }
 
     private bool DependsOnBrokerCount(CreateTopicsRequest.CreatableTopic topic) =>
         topic is { ReplicationFactor: -1, Assignments: [] }
-        && !config.IsGiven(SystemTopic.Find(topic.Name, metadata.Current)?.ReplicationKey ?? ReplicationDefaults.Key);
+        && !config.IsGiven(metadata.Current.RoleOf(topic.Name).System?.ReplicationKey ?? ReplicationDefaults.Key);
 
     /// <summary>
     /// Returns whether a cluster without topics still expects brokers. Its first topic waits for them for a few seconds, so that the first

@@ -63,10 +63,12 @@ public sealed class TopicService(
     public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
     {
         var access = authorizer.AccessOf(sender);
-        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero) ?? CheckSystemTopic(name));
+        var deniedNames = TakeDenied(request.TopicNames, name =>
+            CheckDeletion(access, name, Uuid.Zero) ?? CheckSystemTopic(name, TopicOperation.Delete)
+        );
         var denied = TakeDenied(request.Topics, topic =>
             CheckDeletion(access, topic.Name, topic.TopicId)
-            ?? CheckSystemTopic(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId))
+            ?? CheckSystemTopic(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId), TopicOperation.Delete)
         );
         if (config.DeleteTopicEnable && authorizer.QueueStorage.Current is { } queues)
         {
@@ -119,8 +121,7 @@ public sealed class TopicService(
         var denied = TakeDenied(request.Topics, topic =>
             access.Check(AclOperation.Alter, Resource.Topic(topic.Name)) is { } denial ? new(denial.Code, null) : null
         );
-        // A Kafka controller does not protect system topics.
-        var failed = TakeDenied(request.Topics, topic => SystemTopic.Find(topic.Name, metadata.Current)?.RepartitionFault);
+        var failed = TakeDenied(request.Topics, topic => CheckSystemTopic(topic.Name, TopicOperation.AddPartitions));
         var response = new CreatePartitionsResponse();
         try
         {
@@ -191,10 +192,9 @@ public sealed class TopicService(
             : denial;
     }
 
-    /// <summary>
-    /// Rejects the deletion of a protected system topic. This repeats the controller's check, because a Kafka controller lacks it.
-    /// </summary>
-    private Fault? CheckSystemTopic(string? topic) => SystemTopic.Find(topic, metadata.Current)?.FaultOfDeletion(metadata.Current);
+    /// <summary>Repeats the controller's protection of system topics, because a Kafka controller lacks it.</summary>
+    private Fault? CheckSystemTopic(string? topic, TopicOperation operation) =>
+        topic is not null && metadata.Current.RoleOf(topic) is { System: not null } role ? role.KindRefuses(operation) : null;
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
     {

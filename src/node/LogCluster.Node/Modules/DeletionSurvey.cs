@@ -78,12 +78,9 @@ public sealed class DeletionSurvey(
 
     public void Dispose() => _router.Dispose();
 
-    /// <summary>Only the nodes keep positions in queues, exchanges, system topics and hidden topics.</summary>
+    /// <summary>Only the nodes keep positions in hidden topics.</summary>
     private static bool HasClientPositions(string topic, MetadataImage image) =>
-        SystemTopic.Find(topic, image) is null
-        && !image.IsExchange(topic)
-        && !image.IsHidden(topic)
-        && QueueResources.QueueIdOf(ConfigResource.Topic(topic), image) is null;
+        image.RoleOf(topic).HasClientPositions && !image.IsHidden(topic);
 
     private static bool HasOfflineGroups(MetadataImage image) =>
         image.FindTopic(SystemTopic.Offsets.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;

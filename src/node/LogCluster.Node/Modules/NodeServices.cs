@@ -50,6 +50,7 @@ public sealed class NodeServices
         Controller = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true);
         _creator = new TopicCreator(Controller, metadata, config, settings);
         Topics = new(_creator, Controller, metadata, authorizer, config);
+        ManagedTopics = new(Topics, Controller, metadata, () => node.Replication.Image, node.Live, runtime.Time);
         OffsetsTopic = TopicOf(SystemTopic.Offsets, runtime.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
         TransactionTopic = TopicOf(SystemTopic.Transactions, runtime.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
 
@@ -100,6 +101,8 @@ public sealed class NodeServices
     public ControllerClient Controller { get; }
 
     public TopicService Topics { get; }
+
+    public ManagedTopics ManagedTopics { get; }
 
     public DeletionSurvey DeletionSurvey { get; }
 

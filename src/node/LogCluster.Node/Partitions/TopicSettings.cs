@@ -33,12 +33,13 @@ public static class TopicSettings
         var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
         var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
 
-        var system = SystemTopic.Find(named.Name, image, node);
+        var role = image.RoleOf(named.Name, node);
+        var system = role.System;
         // Kafka may have created the topic with compaction, but our records in it have no keys.
         var listsSegments = system == SystemTopic.RemoteLogMetadata;
         var isRestored = topic.RestoreSource is { Length: > 0 };
         // The log start offset of a copy follows the sync point.
-        var isCopy = image.IsStandbyCopy(named.Name);
+        var isCopy = role.Availability == TopicAvailability.StandbyCopy;
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -88,7 +89,10 @@ public static class TopicSettings
             IsFenced = image.IsFenced(named.Name),
             Standby = isCopy ? ModeOfCopy(named.Name, image) : StandbyMode.None,
             SuspendsExpiry = isRestored,
-            IsOfQueue = topic.AmqpQueueId is { Length: > 0 },
+            IsOfQueue = role.IsOfQueue,
+            // The produce service checks the permission, and the record rule of an exchange recognizes decisions.
+            ProduceFault = role.KindRefuses(TopicOperation.Produce, Exemption.ClusterAction | Exemption.Decisions),
+            RequiresClusterAction = role.Rules.RestrictionOf(TopicOperation.Produce) is { Exemption: Exemption.ClusterAction },
             Schemas = DemandOf(topic),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)

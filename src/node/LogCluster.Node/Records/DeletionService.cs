@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Groups;
 using LogCluster.Replication.InSync;
@@ -7,9 +8,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// Deletes records on behalf of clients of any protocol (KIP-107), which requires DELETE on the topic. It rejects system topics. It also
-/// rejects AMQP queue topics, because only the queue knows which messages are acknowledged, unless tiered storage has lost the records.
-/// Thread-safe.
+/// Deletes records on behalf of clients of any protocol (KIP-107), which requires DELETE on the topic. The topic's
+/// <see cref="TopicRole"/> must permit it. Thread-safe.
 /// </summary>
 public sealed class DeletionService(RecordContext node)
 {
@@ -32,12 +32,12 @@ public sealed class DeletionService(RecordContext node)
     {
         var key = TopicKey.Named(topic);
         var denial = node.CheckAccess(client, AclOperation.Delete, key);
+        var role = node.Partitions.RoleOf(topic);
         var counter = new RecordCounter(node.Time, CountingReadsMax);
         return partitions.ConvertAll(wanted =>
             denial is not null ? Refuse(denial.Code)
             : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
-            : node.Partitions.FindSystemTopic(topic) is not null ? Refuse(ErrorCode.InvalidTopicException)
-            : node.Partitions.IsOfQueue(topic) && !SkipsLostRecords(partition, wanted.Offset) ? Refuse(ErrorCode.PolicyViolation)
+            : role.KindRefuses(TopicOperation.Trim, ExemptionOf(partition, wanted.Offset)) is { } fault ? Refuse(fault.Code)
             : CountAndDelete(partition, wanted.Offset)
         );
 
@@ -50,8 +50,8 @@ public sealed class DeletionService(RecordContext node)
         }
     }
 
-    private static bool SkipsLostRecords(Partition partition, long offset) =>
-        offset > 0 && offset <= partition.Log.RemoteStatus?.LostEndOffset;
+    private static Exemption ExemptionOf(Partition partition, long offset) =>
+        offset > 0 && offset <= partition.Log.RemoteStatus?.LostEndOffset ? Exemption.LostRecords : Exemption.None;
 
     private static Task<(ErrorCode Error, long LowWatermark)> Refuse(ErrorCode error) => Task.FromResult((error, NoOffset));
 }

@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Partitions;
 using LogCluster.Replication.InSync;
@@ -25,11 +24,8 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
     public Partition? Find(in TopicKey topic, int index) =>
         topic.IsById ? partitions.Find(topic.Id, index) : partitions.Find(topic.Name, index);
 
-    /// <summary>Returns the policy of a system topic; null for an ordinary topic.</summary>
-    public SystemTopic? FindSystemTopic(string topic) => SystemTopic.Find(topic, metadata.Current);
-
-    /// <summary>Whether an AMQP queue owns the topic.</summary>
-    public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), metadata.Current) is not null;
+    /// <summary>Returns a topic's role in the current metadata.</summary>
+    public TopicRole RoleOf(string topic) => metadata.Current.RoleOf(topic);
 
     /// <summary>
     /// Returns the error for a partition without a local replica: it is unknown, it is on other brokers, or its log could not be opened.

@@ -82,7 +82,7 @@ public sealed class ProduceForwarder(NodeId self, RecordContext node, NodeReplic
     /// <summary>System topics are excluded, because only their replicas check all the rules for writing to them.</summary>
     private bool MayHaveMoved(ProducedBatch batch) =>
         batch.Result.Error is ErrorCode.NotLeaderOrFollower or ErrorCode.NotEnoughReplicasAfterAppend or ErrorCode.UnknownTopicOrPartition
-        && node.Partitions.FindSystemTopic(batch.Topic.Name) is null;
+        && node.Partitions.RoleOf(batch.Topic.Name).System is null;
 
     /// <summary>Finds the routes of the batches whose partition has moved to another broker. The others retain their error.</summary>
     private List<RoutedCopy> Route(ForwardableCall call, List<CopiedBatch> batches)

@@ -45,7 +45,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         ?? default;
 
     private Task<RoutedResult> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
-        node.Partitions.FindSystemTopic(batch.Topic.Name) is null
+        node.Partitions.RoleOf(batch.Topic.Name).System is null
             ? RouteAsync(sender, batch)
             : Task.FromResult(new RoutedResult(ErrorCode.InvalidTopicException));
 

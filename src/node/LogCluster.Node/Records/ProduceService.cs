@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Runtime;
@@ -133,8 +132,7 @@ public sealed class ProduceService(
     /// any other topic.
     /// </summary>
     private Fault? CheckSystemTopic(Access access, ProducedBatch batch) =>
-        node.Partitions.Find(batch.Topic, batch.Partition)?.TopicPartition.Topic is { } topic
-        && node.Partitions.FindSystemTopic(topic) is { IsInternal: false }
+        node.Partitions.Find(batch.Topic, batch.Partition) is { Settings.RequiresClusterAction: true, TopicPartition.Topic: var topic }
         && access.Check(AclOperation.ClusterAction, Resource.Cluster) is not null
             ? Resource.Topic(topic).Denial
             : null;
@@ -254,8 +252,8 @@ public sealed class ProduceService(
         if (partition is null)
             return ProduceResult.Refused(node.Partitions.WhyMissing(batch.Topic, batch.Partition));
         var topic = partition.TopicPartition.Topic;
-        if (SystemTopic.IsInternalName(topic))
-            return ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}");
+        if (partition.Settings.ProduceFault is { } closed)
+            return ProduceResult.Refused(closed.Code, closed.Message);
         if (batch.Records.IsNull)
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");
         if (call.IsOfClient && limits.Admit(partition, batch.Records.Memory.Span) is { } beyondLimit)

@@ -1,6 +1,5 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 using LogCluster.Records;
@@ -58,10 +57,7 @@ internal sealed class ProducedTransaction
                     ErrorCode.InvalidProducerIdMapping,
                     "All batches in a request must belong to the same transaction."
                 );
-            else if (
-                partitions.Find(batch.Topic, batch.Partition) is { } partition
-                && !SystemTopic.IsInternalName(partition.TopicPartition.Topic)
-            )
+            else if (partitions.Find(batch.Topic, batch.Partition) is { } partition && partition.Settings.ProduceFault is null)
                 found.Add(partition, batch.Records.Memory, header.BaseSequence);
         }
 

@@ -62,6 +62,10 @@ public sealed class ConfigClient(Cluster cluster)
         params string[] keys
     ) => ReadTopicsAsync(topics, keys, withInherited: false);
 
+    /// <summary>Classifies topics by the rules of the nodes. It omits ordinary topics, and those whose settings cannot be read.</summary>
+    public async Task<List<ClassifiedTopic>> ClassifyAsync(IEnumerable<string> topics) =>
+        ClassifiedTopic.From(await ReadTopicOverridesAsync(topics, [.. TopicKinds.MarkerKeys]));
+
     private async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
         IEnumerable<string> topics,
         string[] keys,

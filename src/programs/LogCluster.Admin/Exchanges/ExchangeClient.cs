@@ -15,7 +15,7 @@ namespace LogCluster.Admin.Exchanges;
 /// <summary>Finds, inspects and changes exchanges, which only LogCluster has. Throws <see cref="AdminException"/>.</summary>
 public sealed class ExchangeClient(AdminClient admin)
 {
-    public const string TypeKey = "exchange.type";
+    public const string TypeKey = TopicKinds.ExchangeTypeKey;
     public const string BindingsKey = "exchange.bindings";
     public const string DeadLetterKey = "exchange.deadletter.topic";
     private const string IdHeaderKey = "exchange.id.header";
@@ -28,12 +28,12 @@ public sealed class ExchangeClient(AdminClient admin)
     public async Task<List<ExchangeInfo>> FindAsync(IEnumerable<string>? names = null)
     {
         var topics = (await admin.Cluster.DescribeAsync(names)).Topics;
-        var configs = (
-            await admin.Configs.ReadTopicsAsync(
-                topics.Keys,
-                [TypeKey, BindingsKey, IdHeaderKey, ExchangeSource.Key, RocketMqTopics.ManagedKey, .. SideTopicKeys]
-            )
-        ).ToDictionary(config => (config.Topic, config.Key), config => config.Value);
+        var settings = await admin.Configs.ReadTopicsAsync(
+            topics.Keys,
+            [.. TopicKinds.MarkerKeys, BindingsKey, IdHeaderKey, ExchangeSource.Key, .. SideTopicKeys]
+        );
+        var configs = settings.ToDictionary(config => (config.Topic, config.Key), config => config.Value);
+        var kinds = ClassifiedTopic.From(settings).ToDictionary(topic => topic.Name, topic => topic.Kind, StringComparer.Ordinal);
         return
         [
             .. topics
@@ -48,7 +48,7 @@ public sealed class ExchangeClient(AdminClient admin)
                 )
                 {
                     Source = ExchangeSource.Parse(configs.GetValueOrDefault((topic.Name, ExchangeSource.Key))),
-                    IsManaged = configs.GetValueOrDefault((topic.Name, RocketMqTopics.ManagedKey)) == "true",
+                    IsManaged = kinds[topic.Name] == TopicKind.RocketMqDelay,
                     SideTopics =
                     [
                         .. SideTopicKeys.Select(key => configs.GetValueOrDefault((topic.Name, key), "")).Where(name => name.Length > 0),

@@ -35,8 +35,8 @@ internal static class ExchangeChecks
 
         // The topic of a delayed AMQP exchange needs no owner, because its publishers are authorized and charged.
         var ownerless = owners.OfType<Finding.Ownerless>().Select(finding => finding.Work.Name);
-        foreach (var setting in await admin.Configs.ReadTopicsAsync(ownerless.ToList(), MigrationCheck.AmqpQueueKey))
-            owners.RemoveAll(finding => setting.Value.Length > 0 && (finding as Finding.Ownerless)?.Work.Name == setting.Topic);
+        foreach (var topic in await admin.Configs.ClassifyAsync(ownerless.ToList()))
+            owners.RemoveAll(finding => topic.Kind.IsOfQueue() && (finding as Finding.Ownerless)?.Work.Name == topic.Name);
         problems.AddRange(owners);
 
         return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);

@@ -29,6 +29,7 @@ public abstract record Finding
                 or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
+                or LessReplicatedThanSource
                 or FileSettingOverridden
                 or TopicDefaultDiffers
                 or LogsTruncated
@@ -87,6 +88,10 @@ public abstract record Finding
     /// <summary>Topics with a single copy in a cluster of several brokers.</summary>
     /// <param name="Factor">The replication factor that the brokers in service allow, up to 3.</param>
     public sealed record SingleReplicas(IReadOnlyList<string> Topics, int Factor) : Finding;
+
+    /// <summary>A retry, dead-letter or delay topic has fewer replicas than a topic whose messages it stores.</summary>
+    /// <param name="Factor">The replication factor of that source.</param>
+    public sealed record LessReplicatedThanSource(string Topic, string Source, int Factor) : Finding;
 
     public sealed record SettingsCompared : Finding;
 

@@ -13,7 +13,6 @@ public static class MigrationCheck
     private const sbyte DefaultSource = 5;
     private const string AmqpTopology = "__amqp_topology";
     private const string ShareStates = "__share_group_state";
-    internal const string AmqpQueueKey = "amqp.queue.id";
     private const string PlugInKey = "remote.log.storage.manager.class.name";
 
     private static readonly string[] OwnGroupKeys =
@@ -42,7 +41,7 @@ public static class MigrationCheck
         ];
         if (metadata.Topics.ContainsKey(AmqpTopology))
             checks.Add(new("AMQP", new Finding.AmqpEnds(), []));
-        if (metadata.Topics.Keys.Any(topic => RocketMqTopics.OwnerOf(topic) is not null))
+        if (metadata.Topics.Keys.Any(topic => TopicKinds.SuggestedBy(topic).IsOfRocketMq()))
             checks.Add(new("RocketMQ", new Finding.RocketMqEnds(), []));
         return checks;
     }
@@ -174,19 +173,18 @@ public static class MigrationCheck
     {
         var settings = await admin.Configs.ReadTopicOverridesAsync(
             metadata.Topics.Keys,
-            "flush.policy",
-            AmqpQueueKey,
-            "schema.validation.key",
-            "schema.validation.value"
+            [.. TopicKinds.MarkerKeys, "flush.policy", "schema.validation.key", "schema.validation.value"]
         );
         // One line speaks for all topics of AMQP, and for the states of queues, whose flush policy its first durable queue sets.
-        var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).ToList();
+        var ofAmqp = ClassifiedTopic.From(settings).Where(topic => topic.Kind.IsOfQueue()).Select(topic => topic.Name).ToList();
         if (metadata.Topics.ContainsKey(AmqpTopology))
             ofAmqp.AddRange([AmqpTopology, ShareStates]);
         var journaled = settings
             .Where(config => config.Key == "flush.policy")
             .ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
-        var demands = settings.Where(config => config.Value is "id" or "full");
+        var demands = settings.Where(config =>
+            config.Key.StartsWith("schema.", StringComparison.Ordinal) && config.Value is "id" or "full"
+        );
         List<Finding> found =
         [
             .. journaled.Concat(demands).Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key)),

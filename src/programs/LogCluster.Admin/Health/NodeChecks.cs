@@ -204,6 +204,7 @@ public static class NodeChecks
     private static async Task<List<string>> FindQueueTopicsAsync(AdminClient admin, LogDirectoryInfo directory)
     {
         var topics = directory.Logs.Select(log => log.Partition.Topic).Distinct(StringComparer.Ordinal);
-        return [.. (await admin.Configs.ReadTopicsAsync(topics, "amqp.queue.id").IfAllowedAsync() ?? []).Select(setting => setting.Topic)];
+        var classified = await admin.Configs.ClassifyAsync(topics).IfAllowedAsync() ?? [];
+        return [.. classified.Where(topic => topic.Kind.IsOfQueue()).Select(topic => topic.Name)];
     }
 }

@@ -96,6 +96,7 @@ internal static class PartitionChecks
                     [.. ids.Select(id => id.Topic).Distinct(StringComparer.Ordinal)],
                     factor
                 )),
+                .. await DerivedTopicChecks.RunAsync(admin, places),
             ]
         );
     }

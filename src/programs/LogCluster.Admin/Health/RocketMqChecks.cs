@@ -13,10 +13,7 @@ internal static class RocketMqChecks
     {
         var findings = new List<Finding>();
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
-        if (
-            topics.Where(topic => topic.Name.EndsWith(RocketMqTopics.DeadLetterSuffix, StringComparison.Ordinal)).ToList()
-            is not [_, ..] found
-        )
+        if (topics.Where(topic => TopicKinds.SuggestedBy(topic.Name) == TopicKind.RocketMqDeadLetters).ToList() is not [_, ..] found)
             return findings;
         var silent = await admin.Cluster.Probes.FindSilentAsync();
         // Another check reports partitions without a leader.

@@ -70,12 +70,12 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
     /// settings of the topic.
     /// </summary>
     private static async Task<bool> MayBeOfAmqpAsync(AdminClient admin, string topic) =>
-        (await admin.Configs.ReadTopicsAsync([topic], "amqp.queue.id")).Any(setting => setting.Value.Length > 0)
-        || (topic.EndsWith("-queue", StringComparison.Ordinal) && await new ManagementClient(admin.Cluster).IsServedAsync());
+        (await admin.Configs.ClassifyAsync([topic])).Exists(found => found.Kind.IsOfQueue())
+        || (AmqpTopics.StemOf(topic) is not null && await new ManagementClient(admin.Cluster).IsServedAsync());
 
     private bool IsNamedAfter(string origin) =>
         deadLetterTopic == $"dlq.{origin}"
-        || (RocketMqTopics.IsRetry(origin) && deadLetterTopic == RocketMqTopics.GroupOf(origin) + RocketMqTopics.DeadLetterSuffix)
+        || (RocketMqTopics.IsRetry(origin) && deadLetterTopic == RocketMqTopics.DeadLettersOf(RocketMqTopics.GroupOf(origin)!))
         || (
             deadLetterTopic.StartsWith(origin, StringComparison.Ordinal)
             && deadLetterTopic[origin.Length..] is ".dlq" or "-dlq" or ".DLT" or "-dlt"

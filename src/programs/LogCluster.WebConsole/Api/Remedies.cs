@@ -29,6 +29,7 @@ internal static class Remedies
             Finding.BelowMinInSync f => Moves(f.Partitions),
             Finding.LogDamaged f => Moves([f.Partition]),
             Finding.SingleReplicas f => ForTopics(RemedyKind.Move, f.Topics),
+            Finding.LessReplicatedThanSource f => ForTopics(RemedyKind.Move, [f.Topic]),
             Finding.TooFewReplicas f => [new(RemedyKind.Move, f.Topic, Value: string.Join(", ", f.Wanted))],
             Finding.Moving f => ForTopics(RemedyKind.CancelMove, f.Partitions.Select(id => id.Topic)),
             Finding.Leaderless f => ForTopics(RemedyKind.ShowPartitions, f.Partitions.Select(id => id.Topic)),

@@ -12,18 +12,19 @@ namespace LogCluster.Cli.Commands.Files;
 internal static class ReplicaVerification
 {
     private const string PolicyKey = "cleanup.policy";
-    private const string QueueKey = "amqp.queue.id";
 
     public static async Task<int> RunAsync(CommandContext context, string[] topics)
     {
         var selected = topics.Length == 0 ? null : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics));
         var metadata = await context.Cluster.DescribeAsync(null);
         var places = metadata.Topics.Values.SelectMany(topic => topic.Places).Where(place => selected?.Contains(place.Id) ?? true).ToList();
-        var names = places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal);
-        var settings = (await context.Admin.Configs.ReadTopicsAsync(names, PolicyKey, QueueKey)).ToDictionary(
+        var names = places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal).ToList();
+        var settings = (await context.Admin.Configs.ReadTopicsAsync(names, PolicyKey)).ToDictionary(
             entry => (entry.Topic, entry.Key),
             entry => entry.Value
         );
+        var classified = await context.Admin.Configs.ClassifyAsync(names);
+        var ofQueues = classified.Where(topic => topic.Kind.IsOfQueue()).Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
         var ids = places.Where(place => place.Info.Leader != NodeId.None).Select(place => place.Id).ToList();
         var starts = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Earliest);
         var ends = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Latest);
@@ -33,7 +34,7 @@ internal static class ReplicaVerification
             foreach (var place in places)
             {
                 // Each replica of a queue removes acknowledged messages at its own time, as in compaction.
-                var isOfQueue = settings.GetValueOrDefault((place.Id.Topic, QueueKey), "").Length > 0;
+                var isOfQueue = ofQueues.Contains(place.Id.Topic);
                 var isCompacted =
                     isOfQueue || settings.GetValueOrDefault((place.Id.Topic, PolicyKey), "").Contains("compact", StringComparison.Ordinal);
                 var (start, end) = (starts.GetValueOrDefault(place.Id).Offset, ends.GetValueOrDefault(place.Id).Offset);

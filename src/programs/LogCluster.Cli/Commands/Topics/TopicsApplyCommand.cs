@@ -60,7 +60,7 @@ internal static class TopicsApplyCommand
         if ((await admin.Cluster.DescribeAsync([topic.Name])).Topics.TryGetValue(topic.Name, out var found))
             return OutcomeOf(await ChangeAsync(admin, topic, found, isDryRun));
 
-        if (topic.Name.EndsWith(RocketMqTopics.ExchangeSuffix, StringComparison.Ordinal))
+        if (TopicKinds.SuggestedBy(topic.Name) == TopicKind.RocketMqDelay)
             throw new LogctlException($"The cluster creates {topic.Name} for RocketMQ clients on first use. Remove it from the file.");
         await admin.Topics.CreateAsync(topic.Name, topic.Partitions, topic.Replicas, topic.Config, isDryRun);
         return ("created", []);
