@@ -150,6 +150,7 @@ public sealed class MigrationLevelTests
         cluster.World.RunUntil(Task.WhenAll(cluster.Begin(1), cluster.Begin(2)), 4 * SettleTime, "The start");
 
         Assert.Equal((short)ReleaseLevel.V011, cluster.Image.OwnLevel);
+        Assert.Single(cluster.Log, entry => entry.EventId == EventIds.ReleaseLevelRaised);
     }
 
     /// <summary>Changes the catalog, and returns the response body, which is empty after a success.</summary>

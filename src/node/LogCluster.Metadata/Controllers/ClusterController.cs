@@ -40,6 +40,9 @@ public sealed class ClusterController : IStateMachine
     /// <summary>The state that commands decide on, including uncommitted records.</summary>
     public MetadataImage Image => _state.Image;
 
+    /// <summary>Whether this controller converted the metadata of an older release when it last became active.</summary>
+    public bool HasMigrated { get; private set; }
+
     /// <summary>Returns why this controller last fenced a broker; <c>Unknown</c> if an earlier controller fenced it.</summary>
     public FencingReason ReasonForFencing(NodeId broker) => _state.Sessions.Find(broker)?.FencedFor ?? FencingReason.Unknown;
 
@@ -84,7 +87,8 @@ public sealed class ClusterController : IStateMachine
         DelegationTokens.ScheduleRemoval(_state, timers);
         // At once, because a changed configuration file must apply before clients write.
         ScheduleDefaults(timers, delayMs: 0);
-        return MetadataMigration.IsRequiredAtStart(Image)
+        HasMigrated = MetadataMigration.IsRequiredAtStart(Image);
+        return HasMigrated
             ? new MetadataDecision<NoReply>(default, MigrationLevel.RecordsToRaise(Image, _state.Defaults.Config))
             : Bootstrap();
     }

@@ -36,7 +36,13 @@ internal sealed partial class ClusterEvents(
 
     /// <summary>Records the baseline for comparisons. Call it when this controller becomes active, before it runs any command.</summary>
     /// <returns>The committed metadata.</returns>
-    public async Task<MetadataImage> BeginAsync() => (_last = await ReadAsync(MetadataImage.Empty, null)).Image;
+    public async Task<MetadataImage> BeginAsync()
+    {
+        var first = _last = await ReadAsync(MetadataImage.Empty, null);
+        if (first.HasMigrated)
+            LogReleaseLevelRaised(first.Image.OwnLevel);
+        return first.Image;
+    }
 
     /// <summary>
     /// Logs the changes since the last comparison. Call it before this controller resigns, because its successor does not log them.
@@ -91,7 +97,8 @@ internal sealed partial class ClusterEvents(
                     epoch,
                     controller.Image,
                     [.. fenced.Select(broker => (broker.Id, controller.ReasonForFencing(broker.Id)))],
-                    controller.UncleanElectionsSince(last.NextOffset)
+                    controller.UncleanElectionsSince(last.NextOffset),
+                    controller.HasMigrated
                 );
             },
             timeout
@@ -159,7 +166,8 @@ internal sealed partial class ClusterEvents(
         LeaderEpoch Epoch,
         MetadataImage Image,
         IReadOnlyList<(NodeId Broker, FencingReason Reason)> Fenced,
-        IReadOnlyList<TopicPartition> Unclean
+        IReadOnlyList<TopicPartition> Unclean,
+        bool HasMigrated
     );
 
     [LoggerMessage(

@@ -132,7 +132,7 @@ public static class NodeChecks
         }
     }
 
-    /// <summary>Finds the brokers that have suspended deletion because of their clock. Kafka and 0.11.0 brokers never do.</summary>
+    /// <summary>Finds the brokers that have suspended deletion because of their clock. Kafka brokers never do.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> ClocksAsync(Cluster cluster)
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.Probes.FindSilentAsync());
