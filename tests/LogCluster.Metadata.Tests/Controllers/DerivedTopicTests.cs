@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -15,7 +16,7 @@ internal sealed class ProtectedSettings(MetadataImage image, ConfigResource reso
     private const string RetentionKey = "retention.ms";
     private const string RetentionBytesKey = "retention.bytes";
 
-    private readonly IReadOnlyDictionary<string, string> _old = image.ConfigsOf(resource);
+    private readonly ImmutableSortedDictionary<string, string> _old = image.ConfigsOf(resource);
 
     /// <summary>Whether a node sent the request for itself.</summary>
     public bool IsOfNode { get; init; }
