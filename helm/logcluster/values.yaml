@@ -55,6 +55,8 @@ security:
   acls: false
   # Superuser principals, such as User:admin. Nodes are always superusers.
   superUsers: []
+  # Accepts a listener or console without authentication on a node port, load balancer or ingress. Anyone who reaches it has full access.
+  exposeWithoutAuthentication: false
 
 tls:
   # Your own Secret with tls.crt, tls.key and ca.crt. Without it and without an issuer, the chart generates a certificate once and keeps it.
@@ -145,7 +147,7 @@ metrics:
 console:
   # Serves the web console in each broker's pod, on port 9292. It is reached through kubectl port-forward.
   enabled: false
-  # Exposes the console as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Without authentication, every visitor has full access.
+  # Exposes the console as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Outside Kubernetes it requires a listener with authentication, or SSO.
   service: ""
   # Serves HTTPS with the certificate of the nodes: true, false, or auto for true if the console has a Service and the nodes have a certificate.
   tls: auto
@@ -185,9 +187,11 @@ schemaRegistry:
   tls: false
 
 networkPolicy:
-  # Allows connections to the nodes only from each other, and from the peers below.
-  enabled: false
-  # Peers of a NetworkPolicy that may connect to the listeners and read metrics; empty allows all peers.
+  # Admits only this namespace to the client and metrics ports, and only the release's pods to the ports between nodes. External listeners admit every source. It requires a network plugin that enforces policies.
+  enabled: true
+  # Further namespaces whose clients and monitoring may connect, such as [shop, monitoring], or ["*"] for all. An upgrade from a chart without this value requires it.
+  namespaces: null
+  # Peers of a NetworkPolicy that replace this namespace, and also restrict the external listeners.
   from: []
 
 serviceAccount:

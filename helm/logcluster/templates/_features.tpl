@@ -4,6 +4,7 @@ conflict checks all use this list. Each entry has these fields:
   name, type   the suffix and, optionally, the type of its Service
   ports        the port numbers by name
   tls          whether the certificate must contain the Service
+  listener     the listener whose authentication it shares, if it has a type
   settings     the broker settings that open the ports
   reserved     the ports that no Kafka listener may use; title and reservedText describe such a conflict
 */}}
@@ -29,7 +30,7 @@ conflict checks all use this list. Each entry has these fields:
 {{- $_ := set $settings "logcluster.console.hosts" (print (include "logcluster.consoleHosts" $) "," (include "logcluster.featureHosts" (list $ "amqp"))) -}}
 {{- end -}}
 {{- $features = append $features (dict
-  "name" "amqp" "type" ($.Values.amqp.service | default "ClusterIP") "ports" $ports "tls" $tls "settings" $settings
+  "name" "amqp" "listener" . "type" ($.Values.amqp.service | default "ClusterIP") "ports" $ports "tls" $tls "settings" $settings
   "reserved" (list 5671 5672 15671 15672) "title" "AMQP" "reservedText" "the RabbitMQ ports") -}}
 {{- end -}}
 
@@ -44,12 +45,39 @@ conflict checks all use this list. Each entry has these fields:
 {{- range $.Values.listeners }}{{ if eq .name $.Values.rocketmq.listener }}{{ $tls = .tls }}{{ end }}{{ end -}}
 {{- $address := $.Values.rocketmq.address | default (printf "%s-rocketmq.%s.svc:9876" (include "logcluster.name" $) $.Release.Namespace) -}}
 {{- $features = append $features (dict
-  "name" "rocketmq" "type" ($.Values.rocketmq.service | default "ClusterIP") "ports" (dict "rocketmq" 9876) "tls" $tls
+  "name" "rocketmq" "listener" . "type" ($.Values.rocketmq.service | default "ClusterIP") "ports" (dict "rocketmq" 9876) "tls" $tls
   "settings" (dict "rocketmq.listeners" (printf "%s://:9876" (upper .)) "rocketmq.advertised.address" $address)
   "reserved" (list 9876) "title" "RocketMQ" "reservedText" "port 9876") -}}
 {{- end -}}
 
 {{- toJson $features -}}
+{{- end }}
+
+{{/*
+All ports for clients and monitoring, as JSON. Each entry has a port and a title. isExposed is true if a node port, a load balancer or an
+ingress leads to it, and isOpen is true if such a port requires no authentication.
+*/}}
+{{- define "logcluster.clientPorts" -}}
+{{- $ports := list (dict "port" 9464) -}}
+{{- $authenticated := list -}}
+{{- range .Values.listeners -}}
+{{- if .authentication }}{{ $authenticated = append $authenticated .name }}{{ end -}}
+{{- $ports = append $ports (dict "port" .port "title" (print "Listener " .name) "isExposed" (ne .type "internal") "isOpen" (not .authentication)) -}}
+{{- end -}}
+{{- range $feature := include "logcluster.features" . | fromJsonArray -}}
+{{- range .ports -}}
+{{- $ports = append $ports (dict "port" . "title" $feature.title "isExposed" (ne ($feature.type | default "ClusterIP") "ClusterIP")
+  "isOpen" (not (has $feature.listener $authenticated))) -}}
+{{- end -}}
+{{- end -}}
+{{- with .Values.console -}}
+{{- if .service -}}
+{{- /* A ClusterIP Service gets host names only for an Ingress. */ -}}
+{{- $ports = append $ports (dict "port" 9292 "title" "The console" "isExposed" (or (ne .service "ClusterIP") (not (empty .hosts)))
+  "isOpen" (not (or $authenticated .oidcIssuer))) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $ports -}}
 {{- end }}
 
 {{/* The comma-separated host names of a feature's Service: (list $ "amqp") */}}

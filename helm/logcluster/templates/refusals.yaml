@@ -219,3 +219,8 @@
 {{- if contains "@" ((.Values.backup).url | default "") }}
 {{- fail "backup.url contains credentials, which would be exposed in a ConfigMap. Store them in a Secret, and set bucket.secret to its name." }}
 {{- end }}
+{{- range include "logcluster.clientPorts" . | fromJsonArray }}
+{{- if and .isExposed .isOpen (not $.Values.security.exposeWithoutAuthentication) }}
+{{- fail (printf "%s would be reachable from outside Kubernetes without authentication, so anyone could read and delete all data. Add authentication to the listener, or set security.exposeWithoutAuthentication=true if your network admits only trusted clients." .title) }}
+{{- end }}
+{{- end }}

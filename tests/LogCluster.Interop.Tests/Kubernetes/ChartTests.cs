@@ -7,6 +7,8 @@ public sealed class ChartTests
         "security.betweenNodes=tls,security.acls=true,users[0].name=shop,listeners[0].name=inside,listeners[0].port=9092,"
         + "listeners[0].type=internal,listeners[0].tls=true,listeners[0].authentication=scram";
 
+    internal const string Exposed = "security.exposeWithoutAuthentication=true";
+
     [HelmFact]
     public async Task The_chart_has_no_fault_that_helm_lint_knows() => await Helm.Run("lint", "--strict", Helm.Chart).RunAsync();
 
@@ -95,7 +97,7 @@ public sealed class ChartTests
     )]
     public async Task Every_node_gets_a_configuration_that_it_accepts(string values)
     {
-        var manifest = await Helm.TemplateAsync("--show-only", "templates/configmap.yaml", "--set", values);
+        var manifest = await Helm.TemplateAsync("--show-only", "templates/configmap.yaml", "--set", $"{Exposed},{values}");
         var files = manifest
             .Split('\n')
             .SkipWhile(line => line != "data:")

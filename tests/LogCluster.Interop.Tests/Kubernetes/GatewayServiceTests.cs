@@ -14,6 +14,7 @@ public sealed class GatewayServiceTests
             "values.yaml",
             $$"""
             topics: [{name: orders, partitions: 3}]
+            security: {exposeWithoutAuthentication: true}
             listeners:
               - {name: inside, port: 9092, type: internal}
               - {name: one, port: 9094, type: nodePort, nodePort: {{NodePort}}, host: 127.0.0.1, gateway: true}

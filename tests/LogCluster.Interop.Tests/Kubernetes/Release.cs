@@ -5,6 +5,9 @@ namespace LogCluster.Interop.Kubernetes;
 /// <summary>An installation of the chart, which clients outside reach by node ports. Disposing removes it with its volumes.</summary>
 internal sealed class Release : IAsyncDisposable
 {
+    /// <summary>The values that an unauthenticated node port and an upgrade require. Earlier charts reject them.</summary>
+    private static readonly string[] Choices = ["--set", $"{ChartTests.Exposed},networkPolicy.namespaces={{monitoring}}"];
+
     private readonly string _name;
     private readonly string[] _values;
 
@@ -64,7 +67,7 @@ internal sealed class Release : IAsyncDisposable
     }
 
     private Tool Run(string command, string chart, string[] args) =>
-        Helm.Run([command, _name, chart, "--wait", "--timeout", "110s", .. _values, .. args]);
+        Helm.Run([command, _name, chart, "--wait", "--timeout", "110s", .. _values, .. chart == Helm.Chart ? Choices : [], .. args]);
 
     /// <summary>Runs logctl in one of the pods.</summary>
     public Task<string> LogctlAsync(params string[] args) =>

@@ -16,7 +16,8 @@ public sealed class RenderingTests
         ChartTests.Secured
         + ",tls.issuer.name=company,users[0].secret=shop,topics[0].name=orders,controllers.replicas=3,serviceAccount.create=true,"
         + "networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true,"
-        + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100";
+        + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100,"
+        + ChartTests.Exposed;
 
     internal const string Stopped =
         "stopped=true,shellImage=busybox,recoverQuorum.from=0,recoverQuorum.fromSucceeded=true,recoverQuorum.followers={1,2}";
@@ -110,7 +111,7 @@ public sealed class RenderingTests
 
     [HelmTheory]
     [InlineData("console.enabled=true", "127.0.0.1", 0)]
-    [InlineData("console.enabled=true,console.service=NodePort", "0.0.0.0", 1)]
+    [InlineData("console.enabled=true,console.service=NodePort," + ChartTests.Exposed, "0.0.0.0", 1)]
     [InlineData("console.enabled=true,console.tls=true,tls.secret=own", "https://127.0.0.1", 0)]
     [InlineData(Everything + ",console.enabled=true,console.service=NodePort", "https://0.0.0.0", 1)]
     [InlineData(Everything + ",console.enabled=true,console.service=NodePort,console.tls=false", "0.0.0.0", 1)]
@@ -123,7 +124,7 @@ public sealed class RenderingTests
 
     [HelmTheory]
     [InlineData("", @"mine-rocketmq\.[a-z]+\.svc:9876")]
-    [InlineData(",rocketmq.service=LoadBalancer,rocketmq.address=mq:1", "mq:1")]
+    [InlineData(",rocketmq.service=LoadBalancer,rocketmq.address=mq:1," + ChartTests.Exposed, "mq:1")]
     public async Task RocketMQ_routes_name_its_Service(string values, string address)
     {
         var objects = await RenderAsync($"rocketmq.listener=internal,networkPolicy.enabled=true{values}");
@@ -138,7 +139,10 @@ public sealed class RenderingTests
     {
         var objects = await RenderAsync("amqp.listener=internal,metrics.rabbitmq=true,metrics.serviceMonitor=true");
         Assert.Contains(objects, one => one.Text.Contains("amqp.prometheus.listener=:15692", StringComparison.Ordinal));
-        Assert.Equal("mine-metrics", objects.Single(one => one.Text.Contains("port: 15692", StringComparison.Ordinal)).Name);
+        Assert.Equal(
+            "mine-metrics",
+            objects.Single(one => one.Kind == "Service" && one.Text.Contains("port: 15692", StringComparison.Ordinal)).Name
+        );
         Assert.Contains("port: prometheus", objects.Single(one => one.Kind == "ServiceMonitor").Text, StringComparison.Ordinal);
     }
 
