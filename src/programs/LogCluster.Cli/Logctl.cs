@@ -17,6 +17,7 @@ using LogCluster.Cli.Commands.Topics;
 using LogCluster.Cli.Commands.Transactions;
 using LogCluster.Cli.Commands.Typing;
 using LogCluster.Cli.Output;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Cli;
 
@@ -28,6 +29,7 @@ internal static class Logctl
 {
     public static async Task<int> Main(string[] args)
     {
+        FilePermissions.CloseNewFiles();
         try
         {
             var root = CommandTree.Create();

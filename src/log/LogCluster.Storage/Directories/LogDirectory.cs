@@ -57,6 +57,8 @@ public sealed class LogDirectory : IDisposable
         LogDirectory? directory = null;
         try
         {
+            // Kafka, a restore tool or an earlier release may have left it open.
+            disk.HideFromOthers(path);
             directory = new LogDirectory(disk, path, options, observer, processLock);
             directory._recovery.Run();
             return directory;

@@ -13,7 +13,7 @@ public abstract class ForwardingDisk(IDisk inner) : IDisk
 
     public virtual void CreateDirectory(string path) => inner.CreateDirectory(path);
 
-    public void HideFromOthers(string path) => inner.HideFromOthers(path);
+    public void HideFromOthers(string directory) => inner.HideFromOthers(directory);
 
     public virtual IReadOnlyList<string> ListFiles(string directory) => inner.ListFiles(directory);
 

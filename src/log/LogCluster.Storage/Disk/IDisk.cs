@@ -19,11 +19,8 @@ public interface IDisk
     /// <summary>Creates the directory and its parents; no error when it exists.</summary>
     void CreateDirectory(string path);
 
-    /// <summary>
-    /// Removes all permissions for users other than the owner and group. Does nothing if the path is missing or its permissions cannot be
-    /// changed.
-    /// </summary>
-    void HideFromOthers(string path) { }
+    /// <summary>Denies users other than the owner and the group access to a directory's contents, if it exists.</summary>
+    void HideFromOthers(string directory) { }
 
     /// <summary>Returns the names of the files in a directory, without paths, in ordinal order.</summary>
     IReadOnlyList<string> ListFiles(string directory);

@@ -29,19 +29,7 @@ public sealed class PosixDisk : IDisk
 
     public void CreateDirectory(string path) => Do("create", path, () => Directory.CreateDirectory(path));
 
-    public void HideFromOthers(string path)
-    {
-        const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
-        try
-        {
-            if (!OperatingSystem.IsWindows() && Path.Exists(path))
-                File.SetUnixFileMode(path, File.GetUnixFileMode(path) & ~Others);
-        }
-        catch (Exception fault) when (fault is IOException or UnauthorizedAccessException)
-        {
-            // The file belongs to another user, or its volume has no permissions. The node can still work with it.
-        }
-    }
+    public void HideFromOthers(string directory) => Do("restrict", directory, () => FilePermissions.Close(directory));
 
     public IReadOnlyList<string> ListFiles(string directory) => Sorted(Do("list", directory, () => Directory.GetFiles(directory)));
 

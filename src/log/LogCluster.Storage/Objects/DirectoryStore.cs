@@ -12,6 +12,7 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
     private const string UnfinishedSuffix = ".part";
 
     private readonly BlockingCalls _calls = new(root, usesThreads: disk is PosixDisk);
+    private volatile bool _isRootHidden;
 
     private static int StepBytes => Knob.Of(1 << 20);
 
@@ -23,6 +24,9 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         var directory = Path.GetDirectoryName(path)!;
         var file = await call.RunAsync(() =>
         {
+            if (!_isRootHidden)
+                disk.HideFromOthers(root);
+            _isRootHidden = true;
             while (true)
             {
                 disk.CreateDirectoryDurably(directory);

@@ -71,10 +71,6 @@ public sealed partial class MetadataQuorum : IDisposable
         var records = new QuorumRecords();
         var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
         _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.ToControllers, runtime.Time);
-        // The metadata contains credentials. Kafka or a restore tool may have left it world-readable.
-        runtime.Disk.HideFromOthers(log.Directory);
-        foreach (var directory in settings.LogDirectories)
-            BootstrapFile.HideFromOthers(runtime.Disk, directory);
         var snapshots = SnapshotStore.Open(runtime.Disk, log.Directory, records);
         foreach (var fault in snapshots.SetAside)
             LogSnapshotSetAside(fault);

@@ -34,11 +34,7 @@ public static class BootstrapFile
         foreach (var user in users ?? [])
             file.Append(MetadataRecordCodec.Write(user));
         file.Complete();
-        HideFromOthers(disk, directory);
     }
-
-    /// <summary>Restricts the file's permissions, because it may contain the initial users' credentials.</summary>
-    public static void HideFromOthers(IDisk disk, string directory) => disk.HideFromOthers(Path.Combine(directory, Name));
 
     /// <summary>
     /// Reads the bootstrap records; null if the file is missing or corrupt. Used in an initialized cluster, which rarely needs them.
