@@ -111,15 +111,15 @@ public sealed class ContainerImagesTests
         Assert.Equal("required", Load($"{variable}=required", "", out _)!.OfListeners[$"listener.name.{listener}.ssl.client.auth"].Value);
 
     [Theory]
-    [InlineData("KAFKA_NUM_PARTITIONS=2", true, 1)]
-    [InlineData("KAFKA_NUM_PARTITIONS=2", false, 0)]
-    [InlineData("LOGCLUSTER_ROCKETMQ_LISTENERS=", true, 0)]
-    [InlineData("KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:9092", true, 0)]
-    [InlineData("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092", true, 0)]
-    public void Our_image_serves_RocketMQ_only_with_the_default_listener_and_a_free_port(string variable, bool isFree, int count)
+    [InlineData("KAFKA_NUM_PARTITIONS=2", "PLAINTEXT://localhost:9092")]
+    [InlineData("LOGCLUSTER_CONTAINER=true", "PLAINTEXT://:9092")]
+    [InlineData("LOGCLUSTER_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092", "PLAINTEXT://:9092")]
+    [InlineData("LOGCLUSTER_LISTENERS=PLAINTEXT://:9092", "PLAINTEXT://:9092")]
+    public void A_node_without_addresses_binds_to_loopback_and_an_image_opens_only_the_Kafka_port(string variable, string listener)
     {
-        var environment = EnvironmentSettingsTests.Environment(["LOGCLUSTER_CONTAINER=true", variable]);
-        var config = BrokerNode.Check(ConfigSources.Load(null, environment, [], out _, _ => false, _ => isFree)!, "/");
-        Assert.Equal(Enumerable.Repeat("PLAINTEXT://:9876", count), config.List("rocketmq.listeners"), StringComparer.Ordinal);
+        var environment = EnvironmentSettingsTests.Environment([variable]);
+        var config = BrokerNode.Check(ConfigSources.Load(null, environment, [], out _, _ => false)!, "/");
+        Assert.Equal([listener], config.List("listeners"), StringComparer.Ordinal);
+        Assert.Empty(config.List("rocketmq.listeners"));
     }
 }

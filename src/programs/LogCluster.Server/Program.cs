@@ -14,6 +14,7 @@ internal static class Program
 {
     public static async Task<int> Main(string[] args)
     {
+        FilePermissions.CloseNewFiles();
         var commandLine = CommandLine.TryParse(args, out var fault);
         if (commandLine is null)
         {
@@ -140,15 +141,6 @@ internal static class Program
             commandLine.ConfigFile,
             Environment.GetEnvironmentVariables(),
             [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments],
-            out fault,
-            isPortFree: commandLine.Command == "serve" ? CheckOptionalPort : null
+            out fault
         );
-
-    private static bool CheckOptionalPort(int port)
-    {
-        if (DevPorts.IsFree(port, host: "0.0.0.0"))
-            return true;
-        Console.Error.WriteLine($"Warning: the node does not open the optional port {port}, because it is in use.");
-        return false;
-    }
 }

@@ -12,22 +12,29 @@ namespace LogCluster.Server.Configuration;
 /// </summary>
 internal static class ConfigSources
 {
+    /// <summary>The settings which show that other machines must connect. Without them, the node binds to loopback.</summary>
+    private static readonly string[] NetworkKeys =
+    [
+        "listeners",
+        "advertised.listeners",
+        "controller.quorum.voters",
+        "controller.quorum.bootstrap.servers",
+    ];
+
     /// <summary>
     /// Loads the configuration from the file, the environment and the command line. If it is invalid, returns null and sets
     /// <paramref name="fault"/> to the error message.
     /// </summary>
     /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
-    /// <param name="isPortFree">Whether an optional port can be opened; null assumes so.</param>
     public static NodeConfig? Load(
         string? file,
         IDictionary environment,
         IEnumerable<string> assignments,
         out string? fault,
-        Func<string, bool>? exists = null,
-        Func<int, bool>? isPortFree = null
+        Func<string, bool>? exists = null
     )
     {
-        var images = new ContainerImages(environment, exists ?? Path.Exists, isPortFree ?? (_ => true));
+        var images = new ContainerImages(environment, exists ?? Path.Exists);
         var values = new List<ConfigValue>();
         file ??= environment["LOGCLUSTER_CONFIG"] as string ?? images.MountedFile;
         try
@@ -74,6 +81,8 @@ internal static class ConfigSources
             return null;
         }
 
+        if (!images.IsInContainer && !Array.Exists(NetworkKeys, key => config.IsGiven(key) && config.List(key) is [_, ..]))
+            config = config.WithDefault("listeners", "PLAINTEXT://localhost:9092", "default of a standalone node");
         fault = ConfigRelations.FaultOf(config);
         return fault is null ? config with { HostName = new Lazy<string>(LookUpHostName) } : null;
     }

@@ -9,20 +9,13 @@ namespace LogCluster.Server.Configuration;
 /// the node cannot provide the requested behavior, it refuses to start.
 /// </summary>
 /// <param name="exists">Whether a file or directory exists.</param>
-/// <param name="isPortFree">Whether an optional port can be opened. A container may share the network of its host.</param>
-internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists, Func<int, bool> isPortFree)
+internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists)
 {
     /// <summary>The cluster id that the Apache Kafka image uses if CLUSTER_ID is not set.</summary>
     private const string ApacheClusterId = "5L6g3nShT-eMCtK--X86sw";
 
-    /// <summary>The RocketMQ port that our image opens beside the default Kafka listener, which accepts any client too.</summary>
-    private const int NameServerPort = 9876;
-
     private const string OwnData = "data/meta.properties";
     private const string ClientAuthKey = "ssl.client.auth";
-
-    /// <summary>The settings with which an operator chooses the node's ports or their security.</summary>
-    private static readonly string[] ListenerKeys = ["listeners", "listener.security.protocol.map", "process.roles"];
 
     /// <summary>The environment variables that may have the cluster id, in the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
@@ -54,6 +47,9 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     /// <summary>The path of a configuration file mounted for the Apache or Bitnami image; null if there is none.</summary>
     public string? MountedFile => Array.Find(MountedFiles, path => exists(path));
 
+    /// <summary>Whether the node runs in one of our images, where only the published ports are reachable.</summary>
+    public bool IsInContainer => Text("LOGCLUSTER_CONTAINER") == "true";
+
     private bool IsBitnami => (Text("KAFKA_CFG_PROCESS_ROLES") ?? Text("KAFKA_CFG_ZOOKEEPER_CONNECT")) is not null;
 
     /// <summary>
@@ -83,8 +79,6 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             added.Add(Default("logcluster.cluster.id", ApacheClusterId));
         if (!IsGiven("listeners") && ofKafka.FindLast(value => value.Key == "advertised.listeners") is { } advertised)
             added.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value!) });
-        else if (Text("LOGCLUSTER_CONTAINER") == "true" && !Array.Exists(ListenerKeys, IsGiven) && isPortFree(NameServerPort))
-            added.Add(Default("rocketmq.listeners", $"PLAINTEXT://:{NameServerPort}"));
         if (JaasFile.PathIn(Text(JaasFile.Variable)) is { } jaasFile)
             added.Add(new ConfigValue(JaasFile.Key, jaasFile, ConfigSource.StaticBroker, JaasFile.Variable));
         if (IsBitnami)

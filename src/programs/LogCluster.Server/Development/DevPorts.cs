@@ -42,13 +42,13 @@ internal static class DevPorts
         return [.. byIsFree[true]];
     }
 
-    public static bool IsFree(int port, string host = "localhost")
+    private static bool IsFree(int port)
     {
         if (port is <= 0 or > ushort.MaxValue)
             return false;
         try
         {
-            foreach (var socket in ListeningSockets.Open(new(host, port), backlog: 1))
+            foreach (var socket in ListeningSockets.Open(new("localhost", port), backlog: 1))
                 socket.Dispose();
             return true;
         }
