@@ -209,4 +209,5 @@ public static class EventIds
     public const int ChangeMade = 8102;
     public const int ManyDenials = 8103;
     public const int ConsoleLogin = 8104;
+    public const int ManyCancellations = 8105;
 }

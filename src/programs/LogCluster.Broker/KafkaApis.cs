@@ -125,7 +125,7 @@ internal sealed class KafkaApis(
             .. new AclApis(controller, _metadata, services.Authorizer).Handlers,
             .. new ScramApis(controller, _metadata).Handlers,
             .. new TokenApis(controller, _metadata, config, runtime.Time).Handlers,
-            new QuotaApis(controller, _metadata).Alter,
+            new AlterClientQuotasHandler(controller, _metadata),
         ];
     }
 

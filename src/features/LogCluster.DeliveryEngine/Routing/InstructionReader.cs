@@ -106,6 +106,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             hasCron |= message.Cron is not null;
             if (fault is not null)
                 return new(index, $"Exchange {exchange} rejects record {index}: {fault}.");
+            if (writer.CancelledIds is { } cancelled && ActionOf(message) == ExchangeAction.Cancel)
+                cancelled.Add(message.Text(settings.IdHeader) ?? "");
         }
 
         if (!hasCron || writer.Author is null)

@@ -22,10 +22,7 @@ public static class ControllerApis
                 Reject
             )
             {
-                Changes = (_, response) =>
-                    from topic in response.Responses
-                    where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
-                    select $"reassigned partitions of topic/{topic.Name}",
+                Changes = DescribeReassignments,
             },
             new ControllerHandler<ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse>(
                 AclOperation.Describe,
@@ -121,6 +118,24 @@ public static class ControllerApis
                 (_, fault) => new() { ErrorCode = fault.Code }
             ),
         ];
+
+    private static IEnumerable<string> DescribeReassignments(
+        AlterPartitionReassignmentsRequest request,
+        AlterPartitionReassignmentsResponse response
+    )
+    {
+        var accepted = (
+            from topic in response.Responses
+            from partition in topic.Partitions
+            where partition.ErrorCode == ErrorCode.None
+            select (topic.Name, partition.PartitionIndex)
+        ).ToHashSet();
+        return from topic in request.Topics
+            from partition in topic.Partitions
+            where accepted.Contains((topic.Name, partition.PartitionIndex))
+            let target = partition.Replicas is null ? "its former replicas" : $"brokers {string.Join(',', partition.Replicas)}"
+            select $"reassigned topic/{topic.Name}, partition {partition.PartitionIndex}, to {target}";
+    }
 
     private static AlterPartitionReassignmentsResponse Reject(AlterPartitionReassignmentsRequest request, Fault fault) =>
         new()

@@ -46,13 +46,10 @@ public sealed class AlterConfigsHandler(
             resource.Configs.Select(config => (config.Name, config.Value))
         );
 
-    protected override IEnumerable<string> ChangesOf(AlterConfigsRequest request, AlterConfigsResponse response) =>
-        ChangesOf(
-            request,
-            from result in response.Responses
-            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
-            select new ConfigResource(result.ResourceType, result.ResourceName)
-        );
+    protected override IEnumerable<ConfigResource> ChangedBy(AlterConfigsRequest request, AlterConfigsResponse response) =>
+        from result in response.Responses
+        where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+        select new ConfigResource(result.ResourceType, result.ResourceName);
 
     protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, ClientCall call) =>
         controller.AlterConfigsAsync(request, call);
@@ -124,13 +121,13 @@ public sealed class IncrementalAlterConfigsHandler(
         IncrementalAlterConfigsRequest.AlterConfigsResource resource
     ) => BrokerLoggers.Change(logging, resource.Configs, request.ValidateOnly);
 
-    protected override IEnumerable<string> ChangesOf(IncrementalAlterConfigsRequest request, IncrementalAlterConfigsResponse response) =>
-        ChangesOf(
-            request,
-            from result in response.Responses
-            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
-            select new ConfigResource(result.ResourceType, result.ResourceName)
-        );
+    protected override IEnumerable<ConfigResource> ChangedBy(
+        IncrementalAlterConfigsRequest request,
+        IncrementalAlterConfigsResponse response
+    ) =>
+        from result in response.Responses
+        where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+        select new ConfigResource(result.ResourceType, result.ResourceName);
 
     protected override Task<IncrementalAlterConfigsResponse> SendAsync(
         ControllerClient controller,
@@ -195,6 +192,8 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
 
     protected abstract TResult Answer(ConfigResource resource, Fault fault);
 
+    protected abstract IEnumerable<ConfigResource> ChangedBy(TRequest request, TResponse response);
+
     /// <summary>Changes this node's loggers, without affecting other nodes. Returns null on success.</summary>
     protected virtual Fault? ChangeLoggers(TRequest request, TResource resource) => UnknownType(ConfigResource.BrokerLoggerType);
 
@@ -219,6 +218,16 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         ?? (change.Keys.Exists(BackupKeys.IsOfBackup) ? access.Check(AclOperation.Alter, Resource.Cluster) : null);
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
+    {
+        var (before, asked) = (metadata.Current, ResourcesOf(request).ConvertAll(Describe));
+        var response = await AlterAsync(request, context);
+        var changed = ChangedBy(request, response).ToHashSet();
+        foreach (var change in asked.Where(change => changed.Contains(change.Resource)))
+            context.Audit(ConfigAudit.Describe(change, removesOtherKeys: this is AlterConfigsHandler, before, metadata.Current));
+        return response;
+    }
+
+    private async Task<TResponse> AlterAsync(TRequest request, RequestContext context)
     {
         var response = new TResponse();
         var results = ResultsOf(response);
@@ -250,25 +259,6 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
 
         return response;
     }
-
-    /// <summary>Lists the changed keys for the audit log. Values are omitted, because they may be secrets.</summary>
-    protected IEnumerable<string> ChangesOf(TRequest request, IEnumerable<ConfigResource> changed)
-    {
-        var asked = ResourcesOf(request)
-            .Select(Describe)
-            .ToLookup(change => change.Resource, change => $": {string.Join(", ", change.Keys)}");
-        return changed.Select(resource => $"configured {KindOf(resource.Type)}/{resource.Name}{string.Concat(asked[resource])}");
-    }
-
-    private static string KindOf(sbyte type) =>
-        type switch
-        {
-            ConfigResource.TopicType => "topic",
-            ConfigResource.GroupType => "group",
-            ConfigResource.BrokerType => "broker",
-            ConfigResource.BrokerLoggerType => "loggers",
-            _ => "client-metrics",
-        };
 
     /// <summary>
     /// Rejects the removal of a required system topic setting before forwarding, because a Kafka controller would accept it. AlterConfigs

@@ -24,9 +24,12 @@ public sealed class AlterShareGroupOffsetsHandler(
         Require(context.Access.CheckGroupCommit(request.GroupId), Rejected);
 
     protected override IEnumerable<string> ChangesOf(AlterShareGroupOffsetsRequest request, AlterShareGroupOffsetsResponse response) =>
-        from topic in response.Responses
-        where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
-        select $"{(IsSkip(request) ? "skipped a record" : "reset the offsets")} of group/{request.GroupId} in topic/{topic.TopicName}";
+        from topic in request.Topics.Zip(response.Responses)
+        from partition in topic.First.Partitions.Zip(topic.Second.Partitions)
+        where partition.Second.ErrorCode == ErrorCode.None
+        let asked = partition.First
+        select $"{(asked.SkippedOffset >= 0 ? $"skipped offset {asked.SkippedOffset}" : $"reset to offset {asked.StartOffset}")} "
+            + $"for group/{request.GroupId} in topic/{topic.First.TopicName}, partition {asked.PartitionIndex}";
 
     protected override async ValueTask<AlterShareGroupOffsetsResponse?> HandleAsync(
         AlterShareGroupOffsetsRequest request,

@@ -14,10 +14,12 @@ public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<D
     protected override Admission Authorize(DeleteRecordsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override IEnumerable<string> ChangesOf(DeleteRecordsRequest request, DeleteRecordsResponse response) =>
-        from topic in response.Topics
-        from partition in topic.Partitions
-        where partition.ErrorCode is ErrorCode.None or ErrorCode.RequestTimedOut
-        select $"deleted records of topic/{topic.Name}, partition {partition.PartitionIndex}";
+        from topic in request.Topics.Zip(response.Topics)
+        from partition in topic.First.Partitions.Zip(topic.Second.Partitions)
+        where partition.Second.ErrorCode is ErrorCode.None or ErrorCode.RequestTimedOut
+        let offset = partition.First.Offset < 0 ? partition.Second.LowWatermark : partition.First.Offset
+        select $"deleted records of topic/{topic.First.Name}, partition {partition.First.PartitionIndex}, "
+            + $"before {(offset < 0 ? "the high watermark" : $"offset {offset}")}";
 
     protected override async ValueTask<DeleteRecordsResponse?> HandleAsync(DeleteRecordsRequest request, RequestContext context)
     {

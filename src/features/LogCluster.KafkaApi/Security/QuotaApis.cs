@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
@@ -9,33 +8,39 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>Handles AlterClientQuotas 0-1 (KIP-546): changes client quotas, and responds once this node has applied the change.</summary>
-public sealed class QuotaApis(ControllerClient controller, MetadataCache metadata)
+public sealed class AlterClientQuotasHandler(ControllerClient controller, MetadataCache metadata)
+    : ApiHandler<AlterClientQuotasRequest, AlterClientQuotasResponse>
 {
-    public IApiHandler Alter =>
-        new ControllerHandler<AlterClientQuotasRequest, AlterClientQuotasResponse>(
-            AclOperation.AlterConfigs,
-            AlterAsync,
-            (request, fault) => new() { Entries = request.Entries.ConvertAll(entry => QuotaAlteration.ResultOf(entry, fault)) }
-        )
-        {
-            Changes = (request, response) =>
-                Made(request, response)
-                    .Select(change =>
-                        change.Rate is null
-                            ? $"removed {change.Key} of {change.Entity}"
-                            : $"set {change.Key} of {change.Entity} to {change.Rate}"
-                    ),
-        };
+    protected override Admission Authorize(AlterClientQuotasRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.AlterConfigs, Resource.Cluster), fault => Reject(request, fault));
 
-    private async Task<AlterClientQuotasResponse> AlterAsync(AlterClientQuotasRequest request, ClientCall call)
+    protected override async ValueTask<AlterClientQuotasResponse?> HandleAsync(AlterClientQuotasRequest request, RequestContext context)
     {
-        var response = await controller.AlterQuotasAsync(request, call);
-        var made = Made(request, response).ToList();
-        await metadata.WaitUntilAsync(image =>
-            made.TrueForAll(change => image.Quotas.Find(change.Entity, change.Key)?.Rate == change.Rate)
-        );
-        return response;
+        var before = metadata.Current.Quotas;
+        try
+        {
+            var response = await controller.AlterQuotasAsync(request, context.Call);
+            var made = Made(request, response).ToList();
+            context.Audit(
+                from change in made
+                let former = before.Find(change.Entity, change.Key) is { } quota ? $"{quota.Rate}" : "unset"
+                select change.Rate is null
+                    ? $"removed {change.Key} of {change.Entity}, which was {former}"
+                    : $"set {change.Key} of {change.Entity} to {change.Rate}, which was {former}"
+            );
+            await metadata.WaitUntilAsync(image =>
+                made.TrueForAll(change => image.Quotas.Find(change.Entity, change.Key)?.Rate == change.Rate)
+            );
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return Reject(request, ControllerFaults.Of(e));
+        }
     }
+
+    private static AlterClientQuotasResponse Reject(AlterClientQuotasRequest request, Fault fault) =>
+        new() { Entries = request.Entries.ConvertAll(entry => QuotaAlteration.ResultOf(entry, fault)) };
 
     private static IEnumerable<(QuotaEntity Entity, string Key, double? Rate)> Made(
         AlterClientQuotasRequest request,

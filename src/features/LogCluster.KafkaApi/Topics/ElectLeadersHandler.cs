@@ -19,8 +19,10 @@ public sealed class ElectLeadersHandler(ControllerClient controller) : ApiHandle
 
     protected override IEnumerable<string> ChangesOf(ElectLeadersRequest request, ElectLeadersResponse response) =>
         from topic in response.ReplicaElectionResults
-        where topic.PartitionResult.Exists(partition => partition.ErrorCode == ErrorCode.None)
-        select $"elected leaders of topic/{topic.Topic}";
+        let elected = topic.PartitionResult.FindAll(partition => partition.ErrorCode == ErrorCode.None)
+        where elected.Count > 0
+        select $"elected {(request.ElectionType == 0 ? "preferred" : "unclean")} leaders of topic/{topic.Topic}, "
+            + $"partitions {string.Join(',', elected.Select(partition => partition.PartitionId))}";
 
     protected override async ValueTask<ElectLeadersResponse?> HandleAsync(ElectLeadersRequest request, RequestContext context)
     {

@@ -308,8 +308,19 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
             response.Markers.Add(result);
         }
 
+        if (!NodeClientIds.Contains(context.ClientId))
+            context.Audit(DescribeForced(request, response));
         return response;
     }
+
+    /// <summary>Describes the markers with which an administrator has ended transactions.</summary>
+    private static IEnumerable<string> DescribeForced(WriteTxnMarkersRequest request, WriteTxnMarkersResponse response) =>
+        from marker in request.Markers.Zip(response.Markers)
+        from topic in marker.Second.Topics
+        from partition in topic.Partitions
+        where partition.ErrorCode == ErrorCode.None
+        select $"{(marker.First.TransactionResult ? "committed" : "aborted")} the transaction of producer {marker.First.ProducerId} "
+            + $"in topic/{topic.Name}, partition {partition.PartitionIndex}";
 }
 
 /// <summary>DescribeTransactions 0 (KIP-664): returns the transaction state of each requested transactional id.</summary>

@@ -93,7 +93,11 @@ public interface IBatchCondition
 /// <param name="IsNode">True if the cluster writes on its own behalf.</param>
 /// <param name="IsLocal">This process has built the batch, so its checksum needs no verification.</param>
 /// <param name="Deferred">The record values that have not yet been copied into a locally built batch.</param>
-public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false, DeferredValues? Deferred = null);
+public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false, DeferredValues? Deferred = null)
+{
+    /// <summary>Receives the ids of the pending messages that the batch cancels, for the audit log; null if none is written.</summary>
+    public List<string>? CancelledIds { get; init; }
+}
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>
 public sealed class ThrottledPartitions : IEquatable<ThrottledPartitions>

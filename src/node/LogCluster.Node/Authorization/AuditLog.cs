@@ -24,6 +24,21 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
         (count, user) => LogManyDenials(logger, count, user)
     );
 
+    private readonly LogRateLimiter<(string Exchange, string Id)> _cancellations = new(UsersMax, DenialsPerUserMax, time, (count, user) =>
+        LogManyCancellations(logger, count, user)
+    );
+
+    /// <summary>Logs cancelled messages. Applications may cancel thousands per second, so these lines are limited like denials.</summary>
+    public void Cancelled(Sender sender, string exchange, List<string> messageIds)
+    {
+        var user = sender.Caller.Principal.ToString();
+        foreach (var id in messageIds.Select(id => Excerpt.Of(id)))
+        {
+            if (_cancellations.TryTake(user, (exchange, id)))
+                Changed(sender.Caller, sender.Request, $"cancelled the message '{id}' in topic/{exchange}");
+        }
+    }
+
     public void Changed(Caller caller, string request, string change) =>
         LogChangeMade(logger, caller.Principal, caller.Host, Excerpt.OfBytes(change, ChangeBytesMax), request);
 
@@ -59,4 +74,11 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
         Message = "Suppressed in the last minute: {Count} more denials of {Principal}"
     )]
     private static partial void LogManyDenials(ILogger logger, long count, string principal);
+
+    [LoggerMessage(
+        EventId = EventIds.ManyCancellations,
+        Level = LogLevel.Information,
+        Message = "Suppressed in the last minute: {Count} more message cancellations by {Principal}"
+    )]
+    private static partial void LogManyCancellations(ILogger logger, long count, string principal);
 }

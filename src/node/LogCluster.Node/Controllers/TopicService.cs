@@ -122,7 +122,7 @@ public sealed class TopicService(
             access.Check(AclOperation.Alter, Resource.Topic(topic.Name)) is { } denial ? new(denial.Code, null) : null
         );
         var failed = TakeDenied(request.Topics, topic => CheckSystemTopic(topic.Name, TopicOperation.AddPartitions));
-        var response = new CreatePartitionsResponse();
+        var (response, before) = (new CreatePartitionsResponse(), metadata.Current);
         try
         {
             response = await controller.CreatePartitionsAsync(request, CallOf(sender, ApiKey.CreatePartitions, version));
@@ -132,8 +132,15 @@ public sealed class TopicService(
             failed.InsertRange(0, request.Topics.Select(topic => (topic, ControllerFaults.Of(e))));
         }
 
-        foreach (var topic in response.Results.Where(topic => topic.ErrorCode == ErrorCode.None && !request.ValidateOnly))
-            authorizer.Audit.Changed(sender.Caller, sender.Request, $"added partitions to topic/{topic.Name}");
+        var extended = response
+            .Results.Where(topic => topic.ErrorCode == ErrorCode.None && !request.ValidateOnly)
+            .Select(topic => topic.Name);
+        foreach (var topic in request.Topics.IntersectBy(extended, topic => topic.Name, StringComparer.Ordinal))
+        {
+            var change = $"added partitions to topic/{topic.Name}, from {before.FindTopic(topic.Name)?.Partitions.Count} to {topic.Count}";
+            authorizer.Audit.Changed(sender.Caller, sender.Request, change);
+        }
+
         foreach (var (topic, fault) in failed.Concat(denied))
             response.Results.Add(
                 new()

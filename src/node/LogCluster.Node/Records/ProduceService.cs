@@ -69,7 +69,7 @@ public sealed class ProduceService(
     internal ValueTask AppendPaidAsync(Sender? sender, ProduceCall call)
     {
         call.StartedAt = node.Time.GetTimestamp();
-        call.User = sender?.Caller.Principal;
+        call.Sender = sender;
         call.Writer = new(
             RoutePermissions.AsOwner(sender?.Caller, node.Authorizer.Policy is not null),
             IsNode: sender is null,
@@ -275,6 +275,7 @@ public sealed class ProduceService(
         var check = partition.Settings.Schemas is { } demand
             ? batch.PausedCheck ?? schemas.Required.CheckFor(topic, demand, call.Writer.Author)
             : null;
+        List<string>? cancelledIds = partition.Settings.Rule is not null && call.Sender is not null ? [] : null;
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
             ? ProduceResult.Refused(refused.Error, refused.Message)
@@ -286,6 +287,7 @@ public sealed class ProduceService(
                 call.Writer with
                 {
                     Deferred = batch.Deferred,
+                    CancelledIds = cancelledIds,
                 },
                 check
             );
@@ -303,6 +305,8 @@ public sealed class ProduceService(
             result = ProduceResult.Refused(ErrorCode.NotEnoughReplicas, $"{RegistryCall.Topic} cannot be read at the moment.");
         if (result.Error != ErrorCode.None)
             transaction?.ExpectRetry(partition);
+        else if (cancelledIds is [_, ..])
+            node.Authorizer.Audit.Cancelled(call.Sender!.Value, topic, cancelledIds);
         return result;
     }
 
@@ -347,7 +351,10 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     internal BatchWriter Writer { get; set; }
 
     /// <summary>The principal that is writing; null for the cluster itself.</summary>
-    internal Principal? User { get; set; }
+    internal Principal? User => Sender?.Caller.Principal;
+
+    /// <summary>Null for the cluster itself.</summary>
+    internal Sender? Sender { get; set; }
 
     /// <summary>
     /// Whether the producer belongs to a client. Node producers, which write for AMQP and background work, are exempt from producer limits.
