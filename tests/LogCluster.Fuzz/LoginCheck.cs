@@ -77,6 +77,10 @@ internal sealed class LoginCheck : IScramAccounts, IDisposable
         }
     }
 
+    public string DecoySecret => "secret";
+
+    public IEnumerable<ScramCredential> ListCredentials(ScramMechanism mechanism) => [];
+
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         new([1], new byte[32], new byte[32], ScramCredential.IterationsMin);
 

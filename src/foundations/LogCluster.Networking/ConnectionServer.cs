@@ -83,7 +83,7 @@ public sealed partial class ConnectionServer(
     }
 
     /// <summary>
-    /// Revokes the sessions of deleted users before their names can be reused. The next periodic check closes their connections.
+    /// Rejects further requests of sessions whose credential was changed or deleted. A periodic check closes their connections.
     /// </summary>
     public void ReviewLogins()
     {

@@ -13,8 +13,8 @@ public interface IConnectionGuard
     Caller Caller { get; }
 
     /// <summary>
-    /// Returns why the connection must close, such as an authentication timeout or a deleted user; otherwise null. Once the user is found
-    /// to be deleted, all requests are rejected. Thread-safe.
+    /// Returns why the connection must close, such as an authentication timeout or a revoked credential; otherwise null. Once the
+    /// credential is found to be changed or deleted, all requests are rejected. Thread-safe.
     /// </summary>
     string? Review();
 

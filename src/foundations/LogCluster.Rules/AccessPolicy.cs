@@ -65,10 +65,10 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     /// permissions.
     /// </summary>
     private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
-        (rules ?? [])
-            .Where(rule => !AmqpAclNames.Includes(rule))
-            .Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name)
-            .Prepend(Unnamed);
+        (rules ?? []).Where(rule => !AmqpAclNames.Includes(rule)).Select(SampleOf).Prepend(Unnamed);
+
+    /// <summary>Returns a name that an ACL matches, and that no more specific ACL does.</summary>
+    internal static string SampleOf(Acl rule) => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name;
 }
 
 /// <summary>Whether an operation is allowed, and why.</summary>

@@ -28,12 +28,19 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
     private sealed class Guard(ListenerSecurity listener, IFrameChannel channel) : IConnectionGuard
     {
+        /// <summary>
+        /// How long a revoked Kafka connection stays open without accepting requests, so that a user that changes its own password gets the
+        /// response.
+        /// </summary>
+        private static readonly TimeSpan ResponseTime = TimeSpan.FromMilliseconds(500);
+
         private readonly long _acceptedAt = listener.Time.GetTimestamp();
         private readonly SaslSession? _session = listener.Sasl is null
             ? null
             : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time);
         private volatile Identity? _admitted;
         private volatile string? _endReason;
+        private long _revokedAt;
 
         /// <summary>
         /// Whether the peer uses a session protocol, such as AMQP. The node pushes to such a peer, so an expired session must end without a
@@ -53,11 +60,15 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
                 return isOverdue ? "it did not complete its handshake and authentication in time" : null;
             }
 
-            if (identity.IsDeleted?.Invoke() == true)
-                _endReason = $"the credentials with which {identity.Principal} authenticated were deleted";
+            if (_endReason is null && identity.IsRevoked?.Invoke() == true)
+            {
+                Volatile.Write(ref _revokedAt, listener.Time.GetTimestamp());
+                _endReason = $"the credentials with which {identity.Principal} authenticated were changed or deleted";
+            }
+
             if (_hasSessionProtocol && _session!.HasExpired)
                 _endReason = $"the session of {identity.Principal} has expired";
-            return _endReason;
+            return _hasSessionProtocol || listener.Time.GetElapsedTime(Volatile.Read(ref _revokedAt)) >= ResponseTime ? _endReason : null;
         }
 
         public async Task OpenAsync(int frameBytesMin)

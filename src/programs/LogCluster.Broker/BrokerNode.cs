@@ -48,7 +48,7 @@ public sealed class BrokerNode(
     public string Version { get; init; } = typeof(BrokerNode).Assembly.GetName().Version!.ToString(3);
 
     /// <summary>The node's authorizer. It is created on first use, because HTTP requests may arrive before startup.</summary>
-    private Authorizer Authorizer =>
+    public Authorizer Authorizer =>
         _authorizer
         ?? LazyInitializer.EnsureInitialized(ref _authorizer, () =>
             new(AuthorizerSettings.PolicyOf(config), new AuditLog(_logging.Of(LogArea.Audit), time, _metrics?.Denials))

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
@@ -201,9 +202,11 @@ internal sealed class NodeStages(
     /// <summary>Creates the metadata cache, which passes each image to the authorizer, the listeners and the replicas.</summary>
     private MetadataCache CreateMetadataCache(BrokerIdentity identity, NodeReplicas replicas)
     {
-        var userCount = 0;
+        var credentials = CredentialsImage.Empty;
         var metadata = new MetadataCache(settings.IsBroker ? (settings.Self, identity.IncarnationId) : null, platform.Time, Publish);
         platform.Authentication.Credentials = () => metadata.Credentials;
+        // Reading the cluster id requires authentication, but container images have a well-known one. The topic id is always random.
+        platform.Authentication.DecoySecret = () => $"{identity.ClusterId},{metadata.Current.FindTopic(SystemTopic.Offsets.Name)?.Id}";
         return metadata;
 
         void Publish(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -211,13 +214,13 @@ internal sealed class NodeStages(
             // A broker gets no image before its own registration. A controller's registration shows in the same way that it has caught up.
             if (settings.IsBroker || authorizer.IsReady || Quorum?.IsRegisteredIn(image) == true)
                 authorizer.Image = image;
-            if (image.Credentials.Users.Count < userCount)
+            if (image.Credentials.Users != credentials.Users || image.Credentials.Tokens.Count < credentials.Tokens.Count)
             {
                 Services?.Listeners.ReviewLogins();
                 _controllerServer?.ReviewLogins();
             }
 
-            userCount = image.Credentials.Users.Count;
+            credentials = image.Credentials;
             replicas.Apply(image, touched);
             platform.Metrics?.Cluster.OnImage(settings.Self, image, touched);
         }

@@ -38,8 +38,11 @@ internal static class RpcHandlers
         );
         table.Add(RpcCalls.DescribeMetadataExtensions, _ => OwnMetadata.Describe(services.Metadata.Current, replicas.Live.Current));
         table.Add(RpcCalls.DescribeVisibility, (_, context) =>
-            Task.FromResult<RpcResult<CallerVisibility>>(context.Access.DescribeVisibility())
-        );
+        {
+            var visibility = context.Access.DescribeVisibility();
+            visibility.Principal = $"{context.Sender.Caller.Principal}";
+            return Task.FromResult<RpcResult<CallerVisibility>>(visibility);
+        });
         replicas.Transactions.PendingOffsets.AddTo(table);
         return table;
     }

@@ -36,7 +36,7 @@ public static class WarningText
             PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Plural.Of(repeated, "record")} again.",
             PlanWarning.PositionMoves w => $"The group skips {Skipped(w)}, and reads {Plural.Of(w.RepeatedCount, "record")} again.",
             PlanWarning.FinishedRecordsForgotten(var count) =>
-                $"The group receives up to {Plural.Of(count, "acknowledged record")} again: Apache Kafka and older nodes forget "
+                $"The group receives up to {Plural.Of(count, "acknowledged record")} again: Apache Kafka forgets "
                     + "all acknowledgements in a reset.",
             PlanWarning.ChangeUndone(var change) =>
                 $"This undoes the {$"{change.Kind}".ToLowerInvariant()} of {TimeText.ToIso(change.TimeMs)}"
@@ -85,8 +85,11 @@ public static class WarningText
                 $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} are discarded, and its "
                     + "producer is fenced. Blocked consumers resume.",
             PlanWarning.LoginEnds w =>
-                $"{w.User} can no longer authenticate with a password. LogCluster closes its connections, but Apache Kafka does "
-                    + "not. Its ACLs remain, and its RabbitMQ permissions are deleted.",
+                $"{w.User} can no longer authenticate. Its connections, tokens, access keys and RabbitMQ permissions end, but Apache "
+                    + "Kafka retains the connections and tokens. Its DENY ACLs remain.",
+            PlanWarning.AclDeleted w => $"This ACL is deleted: {w.Acl}",
+            PlanWarning.QuotaDeleted w => $"The quota {w.Quota.Key} of {w.Quota.Entity} is deleted.",
+            PlanWarning.GrantsHidden w => $"All ALLOW ACLs and quotas of {w.User} are deleted, including those that you may not list.",
             PlanWarning.RouteLosesOwner w => $"This user owns {w.Route}, which stops when the user's ACLs or permissions are gone. "
                 + "First declare it again as another user.",
             PlanWarning.BindingDeleted w => $"This also deletes the binding from {w.Exchange} to {w.Target}.",

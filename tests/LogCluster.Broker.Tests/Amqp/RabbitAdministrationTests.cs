@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -15,6 +16,51 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
 {
     private const string Durable = """{"durable":true}""";
     private const string ToParked = """{"durable":true,"arguments":{"x-dead-letter-exchange":"","x-dead-letter-routing-key":"parked"}}""";
+
+    [Fact]
+    public void The_last_administrator_deletes_itself_only_by_force_and_leaves_no_ACL()
+    {
+        AddBoss();
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("orders"), "boss"));
+        Expect(400, "boss", "DELETE users/boss");
+        Expect(204, "boss", "DELETE users/boss?force=true");
+        Assert.Empty(Node.Call(new AclFilter(Principal: "User:boss").ToRequest(), 3).Resources);
+    }
+
+    [Fact]
+    public void Setting_the_same_password_again_retains_its_hash()
+    {
+        Expect(201, "admin", "PUT users/app", Password);
+        var hash = $"{Call("admin", "GET users/app").Json!["password_hash"]}";
+        Expect(204, "admin", "PUT users/app", Password);
+        Assert.Equal(hash, $"{Call("admin", "GET users/app").Json!["password_hash"]}");
+        Expect(204, "admin", "PUT users/app", """{"password":"another"}""");
+        Assert.NotEqual(hash, $"{Call("admin", "GET users/app").Json!["password_hash"]}");
+    }
+
+    [Fact]
+    public void Arguments_that_no_AMQP_frame_could_carry_are_rejected()
+    {
+        var (status, json) = Call(
+            "admin",
+            "PUT queues/bank/jobs",
+            $$$"""{"arguments":{"a":[{{{string.Join(',', Enumerable.Repeat("{}", 200_000))}}}]}}"""
+        );
+        Assert.Equal(400, status);
+        Assert.Contains("arguments must be at most", $"{json}", StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("overview")]
+    [InlineData("nodes")]
+    [InlineData("global-parameters")]
+    public void An_anonymous_tool_reads_no_page_about_the_cluster(string page)
+    {
+        var request = new ManagementRequest(Caller.Anonymous("10.0.0.1"), "GET", page) { IsFromTool = true };
+        var status = 0;
+        Node.Broker.Run(() => Node.Broker.Machine.Run(async () => status = (await Node.Broker.Node.ManageAmqpAsync(request)).Status));
+        Assert.Equal(401, status);
+    }
 
     [Theory]
     [InlineData(false)]

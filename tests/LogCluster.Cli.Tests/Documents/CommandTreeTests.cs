@@ -161,7 +161,7 @@ public sealed partial class CommandTreeTests
 
         foreach (var (name, arguments) in PreviewedChanges)
             (await logctl.RunAsync($"{name} {arguments}")).Failed(0, "Use --execute");
-        (await logctl.RunAsync("users delete old --dry-run")).Failed(0, "LogCluster closes its connections");
+        (await logctl.RunAsync("users delete old --dry-run")).Failed(0, "can no longer authenticate");
         Assert.Equal(before, await StateAsync());
 
         async Task<string[]> StateAsync() =>

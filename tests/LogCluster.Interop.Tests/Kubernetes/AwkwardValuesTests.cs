@@ -33,7 +33,7 @@ public sealed class AwkwardValuesTests : IDisposable
         var (chart, scope, suffix) = alias.Length == 0 ? (Helm.Chart, "", "") : (await ParentAsync(alias), $"{alias}.", $"-{alias}");
         var longest = new string('n', lengthMax);
         await AssertNamedAsync(longest + suffix, longest);
-        await AssertNamedAsync(longest + suffix, longest + "1", "--is-upgrade");
+        await AssertNamedAsync(longest + suffix, longest + "1", "--is-upgrade", "--set", $"{scope}networkPolicy.namespaces={{shop}}");
         await AssertNamedAsync(longest + suffix, longest + "1", "--set", $"{scope}allowShortenedName=true");
         await AssertNamedAsync("own", longest + "1", "--set", $"{scope}fullnameOverride=own");
         Assert.Contains(

@@ -99,6 +99,10 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Wait.DefaultTimeout);
 
+    public string DecoySecret => "secret";
+
+    public IEnumerable<ScramCredential> ListCredentials(ScramMechanism mechanism) => [];
+
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         name.StartsWith('a') ? ScramCredential.Of(mechanism, mechanism.SaltPassword(Password, Salt, 4096), Salt, 4096) : null;
 

@@ -175,7 +175,8 @@ public sealed class SaslTests : IAsyncLifetime
 
         Server.Password = "changed";
         Server.Time.Advance(TimeSpan.FromSeconds(90));
-        await Assert.ThrowsAsync<LoginException>(() => GuardedListener.AskAsync(client));
+        await Assert.ThrowsAnyAsync<IOException>(() => GuardedListener.AskAsync(client));
+        await Assert.ThrowsAsync<LoginException>(() => Server.ConnectAsync(Login("SCRAM-SHA-512")));
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Core;
@@ -17,6 +18,9 @@ internal readonly struct JsonInput(JsonElement element)
     /// The maximum number of JSON tokens in a body. Each token costs at least twelve bytes. The largest real definitions have fewer tokens.
     /// </summary>
     private const int TokensMax = 3_000_000;
+
+    /// <summary>The maximum JSON size of arguments or headers. An AMQP frame carries 128 KB, and escapes make JSON larger.</summary>
+    private const int TableBytesMax = 512 << 10;
 
     public static JsonInput Parse(ReadOnlyMemory<byte> body)
     {
@@ -72,7 +76,10 @@ internal readonly struct JsonInput(JsonElement element)
 
     public JsonInput Inner(string name) => Find(name) is { } value ? ObjectOf(value, name) : default;
 
-    public FieldTable Table(string name) => Inner(name).ToTable();
+    public FieldTable Table(string name) =>
+        Find(name) is { } table && JsonMarshal.GetRawUtf8Value(table).Length > TableBytesMax
+            ? throw Wrong(name, $"at most {TableBytesMax} bytes long")
+            : Inner(name).ToTable();
 
     /// <summary>Converts this object to an exchange declaration request.</summary>
     public ExchangeRequest AsExchange(string name) =>

@@ -10,6 +10,22 @@ namespace LogCluster.Amqp.Management;
 /// <summary>Routes RabbitMQ management API requests to their handlers. Thread-safe.</summary>
 internal static class ManagementApi
 {
+    /// <summary>The paths that describe the cluster itself, and not the resources for which a caller has permissions.</summary>
+    private static readonly HashSet<string> ClusterPages =
+    [
+        with(StringComparer.Ordinal),
+        "aliveness-test",
+        "auth",
+        "cluster-name",
+        "feature-flags",
+        "global-parameters",
+        "health",
+        "healthchecks",
+        "nodes",
+        "overview",
+        "version",
+    ];
+
     /// <summary>Routes and serves one management API request.</summary>
     /// <param name="frontend">Null if the node cannot serve AMQP now.</param>
     public static async Task<ManagementResponse> ServeAsync(QueueFrontend? frontend, ManagementRequest request)
@@ -18,6 +34,9 @@ internal static class ManagementApi
         {
             var call = new ApiCall(frontend ?? throw new IOException("The node cannot serve AMQP now."), request);
             new UserCalls(call).RequireTag();
+            // The management port shows these pages to every user, but admits no anonymous caller.
+            if (request.IsFromTool && request.Caller.Principal == Principal.Anonymous && ClusterPages.Contains(call.Path[0]))
+                call.RequireOnCluster(call.Path[0], AclOperation.Describe);
             // Tools ask this before they look at any group, so it must not wait for a topology that has no leader.
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);

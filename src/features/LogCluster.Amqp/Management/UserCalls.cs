@@ -80,28 +80,28 @@ internal sealed class UserCalls(ApiCall call)
     }
 
     /// <summary>Creates or updates users in batched requests. Each user may appear only once.</summary>
-    public async Task PutAllAsync(List<(string User, JsonInput Json)> users) => await Users.SetPasswordsAsync(await PrepareAsync(users));
+    public async Task PutAllAsync(List<(string User, JsonInput Json)> users) =>
+        await SetPasswordsAsync(await PrepareAsync(users), Users.SetPasswordsAsync);
 
     /// <summary>
     /// Imports users at startup without undoing password changes. Returns the users whose changed passwords were preserved.
     /// </summary>
     public async Task<List<string>> InstallAsync(List<(string User, JsonInput Json)> users)
     {
-        var isKept = (await PrepareAsync(users))
-            .Select(one =>
-                PresentHashOf(one) is var present && RabbitHashes.Fits(present, one.Clear ?? "") ? one with { Hash = present } : one
-            )
-            .ToLookup(one =>
-                Users.HasPassword(one.User) && !one.Hash.AsSpan().SequenceEqual(PresentHashOf(one)) && !Users.HasInstalledPassword(one.User)
-            );
-        // An earlier file may have had only the hash.
-        var incomplete = isKept[false].Where(one => one.Clear is not null && Users.HasPassword(one.User)).ToList();
-        await Users.InstallPasswordsAsync([.. isKept[false]]);
+        var isKept = (await PrepareAsync(users)).ToLookup(one =>
+            Users.HasPassword(one.User) && !one.Hash.AsSpan().SequenceEqual(Users.HashOf(one.User)) && !Users.HasInstalledPassword(one.User)
+        );
+        await SetPasswordsAsync([.. isKept[false]], Users.InstallPasswordsAsync);
+        return [.. isKept[true].Select(one => one.User)];
+    }
+
+    /// <summary>Stores passwords, and derives the SCRAM credentials of existing users that so far had only the hash.</summary>
+    private async Task SetPasswordsAsync(List<NewPassword> passwords, Func<List<NewPassword>, Task> store)
+    {
+        var incomplete = passwords.FindAll(one => one.Clear is not null && Users.HasPassword(one.User));
+        await store(passwords);
         foreach (var (user, _, clear) in incomplete)
             await Users.CompletePasswordAsync(user, clear!);
-        return [.. isKept[true].Select(one => one.User)];
-
-        byte[] PresentHashOf(NewPassword password) => Users.HashOf(password.User) ?? [];
     }
 
     public static CatalogEntry TagsEntry(string user, IReadOnlyList<string> tags) =>
@@ -128,10 +128,12 @@ internal sealed class UserCalls(ApiCall call)
                 TagsEntry(user, isUpdate && json.Find("tags") is null ? Users.TagsOf(user) : json.Words("tags")),
                 .. new LimitCalls(call, isOfUsers: true).Plan(user, json.Inner("limits")),
             ]);
+            var clear = json.Text("password", "");
+            // A new hash of the same password would end the user's connections.
+            if (Users.HashOf(user) is { } present && RabbitHashes.Fits(present, clear))
+                hash = present;
             if (hash is not null || isNew)
-                passwords.Add(
-                    new(user, hash ?? RabbitHashes.OfNoPassword(), json.Text("password", "") is { Length: > 0 } clear ? clear : null)
-                );
+                passwords.Add(new(user, hash ?? RabbitHashes.OfNoPassword(), clear.Length > 0 ? clear : null));
         }
 
         await call.Catalog.ApplyAsync(changes);
@@ -144,6 +146,15 @@ internal sealed class UserCalls(ApiCall call)
         users.ForEach(Users.RequireChange);
         if (users.Find(call.Node.Runtime.Authentication.HasPlainUser) is { } configured)
             throw AmqpException.Precondition($"the user '{configured}' is in the configuration of the node");
+        var caller = call.Request.Caller.Principal.Name;
+        if (
+            users.Contains(caller)
+            && call.Query("force") != "true"
+            && !Users.Names.Except(users, StringComparer.Ordinal).Any(Users.IsAdministrator)
+        )
+            throw AmqpException.Precondition(
+                $"'{caller}' is the last administrator; create another one first, or use --force or ?force=true"
+            );
         foreach (var user in users.FindAll(Users.Exists))
         {
             // The controller removes catalog entries together with the last credential.

@@ -1,8 +1,8 @@
-using System.Security.Cryptography;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -115,6 +115,12 @@ internal sealed class UserDirectory(ApiCall call)
             throw AmqpException.Precondition($"'{user}' is not a valid user name");
     }
 
+    /// <summary>Returns whether a user has a password, and may change other users through its tag or its Kafka permissions.</summary>
+    public bool IsAdministrator(string user) =>
+        HasPassword(user)
+        && new Access(call.Node.Services.Authorizer, call.Request.Caller with { Principal = Principal.User(user) }, "AMQP") is var access
+        && (access.HasTag(AmqpAccess.Administrator) || access.Allows(AclOperation.Alter, Resource.Cluster));
+
     /// <summary>Sets passwords, and creates missing users. Each user may occur only once.</summary>
     public async Task SetPasswordsAsync(List<NewPassword> passwords)
     {
@@ -156,8 +162,7 @@ internal sealed class UserDirectory(ApiCall call)
         {
             if (Image.Credentials.Find(user, mechanism) is not { } known || !RabbitHashes.Fits(known.RabbitHash, password))
                 continue;
-            var salted = mechanism.SaltPassword(password, known.Salt, known.Iterations);
-            if (CryptographicOperations.FixedTimeEquals(mechanism.Hash(mechanism.ClientKey(salted)), known.StoredKey))
+            if (Verifies(known, mechanism, password))
                 continue;
             var credential = CredentialOf(user, mechanism, known.RabbitHash, password);
             credential.RequiresSameHash = true;
@@ -167,13 +172,13 @@ internal sealed class UserDirectory(ApiCall call)
         }
     }
 
-    /// <summary>Deletes a user's password, which also closes the user's connections.</summary>
+    /// <summary>Deletes a user's password and its <see cref="UserGrants"/>, which also closes the user's connections.</summary>
     public async Task DeletePasswordAsync(string user)
     {
         foreach (var mechanism in ScramMechanism.All)
-            await AlterAsync(new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }] });
+            await AlterAsync(new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }], IsForWholeUsers = true });
         await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Users.ContainsKey(user)));
-        call.Permissions.Audit($"deleted user/{user}");
+        call.Permissions.Audit($"deleted user/{user} with its tokens, quotas and ALLOW ACLs");
     }
 
     /// <summary>Deletes a user's delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>
@@ -193,23 +198,30 @@ internal sealed class UserDirectory(ApiCall call)
         }
     }
 
-    private static AlterUserScramCredentialsRequest.ScramCredentialUpsertion CredentialOf(
+    private static bool Verifies(ScramCredential credential, ScramMechanism mechanism, string password) =>
+        credential.Matches(mechanism, mechanism.SaltPassword(password, credential.Salt, credential.Iterations));
+
+    /// <summary>Builds a credential. An unchanged password retains its salt, so that its connections and tokens remain.</summary>
+    private AlterUserScramCredentialsRequest.ScramCredentialUpsertion CredentialOf(
         string user,
         ScramMechanism mechanism,
         byte[] hash,
         string? password
     )
     {
-        var salt = RabbitHashes.RandomBytes(SaltBytes);
+        var (salt, iterations) =
+            password is not null && Image.Credentials.Find(user, mechanism) is { } known && Verifies(known, mechanism, password)
+                ? (known.Salt, known.Iterations)
+                : (RabbitHashes.RandomBytes(SaltBytes), ScramCredential.IterationsMin);
         return new()
         {
             Name = user,
             Mechanism = mechanism.Code,
-            Iterations = ScramCredential.IterationsMin,
+            Iterations = iterations,
             Salt = salt,
             SaltedPassword = password is null
                 ? RabbitHashes.RandomBytes(mechanism.HashBytes)
-                : mechanism.SaltPassword(password, salt, ScramCredential.IterationsMin),
+                : mechanism.SaltPassword(password, salt, iterations),
             RabbitHash = hash,
         };
     }
@@ -218,13 +230,13 @@ internal sealed class UserDirectory(ApiCall call)
     {
         if (credentials is [])
             return;
-        var before = credentials.ConvertAll(SaltOf);
+        var before = credentials.ConvertAll(StoredOf);
         await AlterAsync(new() { Upsertions = credentials });
         // Other nodes may set the same user at the same time, so any new value ends the wait.
-        await call.UntilAsync(() => Task.FromResult(!credentials.Where((one, i) => SaltOf(one).AsSpan().SequenceEqual(before[i])).Any()));
+        await call.UntilAsync(() => Task.FromResult(!credentials.Where((one, i) => ReferenceEquals(StoredOf(one), before[i])).Any()));
 
-        byte[]? SaltOf(AlterUserScramCredentialsRequest.ScramCredentialUpsertion credential) =>
-            Image.Credentials.Find(credential.Name, ScramMechanism.Find(credential.Mechanism)!)?.Salt;
+        ScramCredential? StoredOf(AlterUserScramCredentialsRequest.ScramCredentialUpsertion credential) =>
+            Image.Credentials.Find(credential.Name, ScramMechanism.Find(credential.Mechanism)!);
     }
 
     private async Task AlterAsync(AlterUserScramCredentialsRequest request) =>

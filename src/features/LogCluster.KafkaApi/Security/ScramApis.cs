@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
@@ -22,10 +23,7 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
             )
             {
                 Changes = (request, response) =>
-                    Made(request, response)
-                        .Select(change =>
-                            $"{(change.Salt is null ? "deleted" : "set")} the {change.Mechanism!.Name} password of user/{change.User}"
-                        ),
+                    Made(request, response).Select(change => Describe(change, request.IsForWholeUsers)).Distinct(StringComparer.Ordinal),
             },
         ];
 
@@ -33,16 +31,24 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
     {
         var response = await controller.AlterCredentialsAsync(request, call);
         var made = Made(request, response);
-        await metadata.WaitUntilAsync(image =>
-            made.TrueForAll(change => change.Salt.AsSpan().SequenceEqual(image.Credentials.Find(change.User, change.Mechanism!)?.Salt))
-        );
+        await metadata.WaitUntilAsync(image => made.TrueForAll(change => IsApplied(change, image.Credentials)));
         return response;
     }
+
+    private static bool IsApplied(Change change, CredentialsImage credentials) =>
+        credentials.Find(change.User, change.Mechanism!) is { } stored
+            ? change.Upsertion is { } wanted && (wanted.Salt.Span.SequenceEqual(stored.Salt) || credentials.HasPasswordOf(wanted))
+            : change.Upsertion is null;
+
+    private static string Describe(Change change, bool isForWholeUser) =>
+        change.Upsertion is not null ? $"set the {change.Mechanism!.Name} password of user/{change.User}"
+        : isForWholeUser ? $"deleted user/{change.User} with its tokens, quotas and ALLOW ACLs"
+        : $"deleted the {change.Mechanism!.Name} password of user/{change.User}";
 
     private static IEnumerable<Change> Wanted(AlterUserScramCredentialsRequest request) =>
         request
             .Deletions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), null))
-            .Concat(request.Upsertions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), one.Salt.ToArray())));
+            .Concat(request.Upsertions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), one)));
 
     private static List<Change> Made(AlterUserScramCredentialsRequest request, AlterUserScramCredentialsResponse response) =>
         [
@@ -70,8 +76,12 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
     }
 
     /// <summary>An update or deletion of one SCRAM credential.</summary>
-    /// <param name="Salt">Null for a deletion.</param>
-    private sealed record Change(string User, ScramMechanism? Mechanism, byte[]? Salt);
+    /// <param name="Upsertion">Null for a deletion.</param>
+    private sealed record Change(
+        string User,
+        ScramMechanism? Mechanism,
+        AlterUserScramCredentialsRequest.ScramCredentialUpsertion? Upsertion
+    );
 }
 
 /// <summary>
@@ -123,7 +133,12 @@ public sealed class DescribeUserScramCredentialsHandler(MetadataCache metadata)
     }
 
     private static DescribeUserScramCredentialsResponse.CredentialInfo Describe(KeyValuePair<sbyte, ScramCredential> credential) =>
-        new() { Mechanism = credential.Key, Iterations = credential.Value.Iterations };
+        new()
+        {
+            Mechanism = credential.Key,
+            Iterations = credential.Value.Iterations,
+            Salt = credential.Value.Salt,
+        };
 
     private static DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult Reject(
         string user,

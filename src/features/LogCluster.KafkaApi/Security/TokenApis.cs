@@ -70,10 +70,11 @@ public sealed class CreateDelegationTokenHandler(ControllerClient controller, Me
     protected override async ValueTask<CreateDelegationTokenResponse?> HandleAsync(
         CreateDelegationTokenRequest request,
         RequestContext context
-    ) => Named(await CreateAsync(request, context.Call), request, context);
+    ) => Named(await CreateAsync(request, context), request, context);
 
-    private async Task<CreateDelegationTokenResponse> CreateAsync(CreateDelegationTokenRequest request, ClientCall call)
+    private async Task<CreateDelegationTokenResponse> CreateAsync(CreateDelegationTokenRequest request, RequestContext context)
     {
+        var call = context.Call;
         if (!TokenApis.IsOpenTo(call.Caller))
             return Reject(ErrorCode.DelegationTokenRequestNotAllowed);
         // An owner of another type would pass the ACLs of that type, and then authenticate as the user of its name.
@@ -91,7 +92,12 @@ public sealed class CreateDelegationTokenHandler(ControllerClient controller, Me
             await metadata.WaitUntilAsync(image =>
                 response.ErrorCode != ErrorCode.None || image.Credentials.Tokens.ContainsKey(response.TokenId)
             );
-            return response;
+            if (response.ErrorCode != ErrorCode.None)
+                return response;
+            // A token outlasts a password change that precedes it in the log. That change has then revoked this connection.
+            return context.Connection.NeedsLogin ? Reject(ErrorCode.DelegationTokenRequestNotAllowed)
+                : metadata.Current.Credentials.Tokens.ContainsKey(response.TokenId) ? response
+                : Reject(ErrorCode.RequestTimedOut);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

@@ -23,6 +23,21 @@ public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] Serve
 
     public static ScramCredential Of(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword, byte[] salt, int iterations) =>
         new(salt, mechanism.Hash(mechanism.ClientKey(saltedPassword)), mechanism.Hmac(saltedPassword, "Server Key"u8), iterations);
+
+    /// <summary>Returns whether a password, salted with this credential's salt and iterations, is the one that it verifies.</summary>
+    public bool Matches(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword) =>
+        CryptographicOperations.FixedTimeEquals(mechanism.Hash(mechanism.ClientKey(saltedPassword)), StoredKey);
+
+    /// <summary>
+    /// Returns whether both credentials are known to verify the same password. A SCRAM key that was derived later from a RabbitMQ hash
+    /// does. A new salt alone hides whether the password has changed, and counts as a change.
+    /// </summary>
+    public bool HasSamePassword(ScramCredential? other) =>
+        other is not null
+        && (
+            StoredKey.AsSpan().SequenceEqual(other.StoredKey)
+            || (RabbitHash is [_, ..] && RabbitHash.AsSpan().SequenceEqual(other.RabbitHash))
+        );
 }
 
 /// <summary>A variant of SCRAM, with its name in SASL and its number in Kafka's messages and records (KIP-554).</summary>

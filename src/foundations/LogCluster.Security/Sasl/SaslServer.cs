@@ -43,7 +43,7 @@ public sealed class SaslServer
     /// <summary>Returns whether the password is correct for the named PLAIN or SCRAM user.</summary>
     public async Task<bool> AcceptsAsync(string user, string password) =>
         _plain?.Accepts(user, password) == true
-        || (await Task.WhenAll(_scram.Select(scram => scram.AcceptsAsync(user, password)))).Contains(true);
+        || (await Task.WhenAll(_scram.Select(scram => scram.IdentifyAsync(user, password)))).Any(identity => identity is not null);
 
     /// <summary>
     /// Authenticates a user name and secret, and returns the identity and maximum session lifetime. If the secret is a JSON Web Token, the
@@ -58,8 +58,8 @@ public sealed class SaslServer
             return (new(Principal.User(user)), SessionMaxOf(SaslNames.Plain));
         foreach (var scram in _scram)
         {
-            if (await scram.AcceptsAsync(user, secret))
-                return (scram.IdentityOf(user), SessionMaxOf(scram.Name));
+            if (await scram.IdentifyAsync(user, secret) is { } identity)
+                return (identity, SessionMaxOf(scram.Name));
         }
 
         throw SaslNames.WrongPassword(user, Knows(user));
@@ -72,7 +72,7 @@ public sealed class SaslServer
         _plain?.PasswordOf(id) is { } password ? (password, new(Principal.User(id)))
         : HasScram && _accounts.FindAccessKey(id) is { } key ? key
         : HasScram && _accounts.FindToken(id) is var (secret, owner)
-            ? (secret, owner with { IsDeleted = () => _accounts.FindToken(id) is null })
+            ? (secret, owner with { IsRevoked = () => _accounts.FindToken(id) is null })
         : null;
 
     private TimeSpan SessionMaxOf(string mechanism) => Offers.First(offer => offer.Name == mechanism).SessionMax;

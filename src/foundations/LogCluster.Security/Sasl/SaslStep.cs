@@ -23,8 +23,8 @@ public abstract record SaslStep(string Answer)
 /// <param name="ExpiresAt">The token's expiry time; null for password authentication.</param>
 public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsTokenAuthenticated = false)
 {
-    /// <summary>Returns whether the user or token was deleted after authentication; null if it cannot be deleted. Thread-safe.</summary>
-    public Func<bool>? IsDeleted { get; init; }
+    /// <summary>Returns whether the credential has since been deleted or changed; null if that cannot happen. Thread-safe.</summary>
+    public Func<bool>? IsRevoked { get; init; }
 }
 
 /// <summary>The SASL mechanism names, and helpers that the mechanisms share.</summary>

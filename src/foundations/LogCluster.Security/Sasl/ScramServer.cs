@@ -16,6 +16,12 @@ public interface IScramAccounts
 
     /// <summary>Finds an access key's secret and owner; null for an unknown id.</summary>
     (string Secret, Identity Owner)? FindAccessKey(string id);
+
+    /// <summary>A lasting value for <see cref="ScramDecoys"/> that all nodes share, and no unauthenticated client knows.</summary>
+    string DecoySecret { get; }
+
+    /// <summary>Lists the credentials of a mechanism, in the same order on every node.</summary>
+    IEnumerable<ScramCredential> ListCredentials(ScramMechanism mechanism);
 }
 
 /// <summary>The server's side of SCRAM (RFC 5802), without channel binding, as in Kafka. Thread-safe.</summary>
@@ -26,11 +32,6 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
     /// </summary>
     private const int MessageLengthMax = 4_096;
 
-    /// <summary>
-    /// The key that derives salts for unknown users. All listeners share it, because a real user's salt is the same everywhere.
-    /// </summary>
-    private static readonly byte[] DecoyKey = RandomNumberGenerator.GetBytes(32);
-
     /// <summary>Hashes the password with a fresh salt.</summary>
     public static ScramCredential CredentialOf(ScramMechanism mechanism, string password, int iterations = ScramCredential.IterationsMin)
     {
@@ -40,19 +41,20 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
 
     internal string Name => mechanism.Name;
 
-    internal Identity IdentityOf(string user) => new(Principal.User(user)) { IsDeleted = () => !Knows(user) };
-
     public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
 
     /// <summary>
-    /// Verifies a plaintext password, as sent in HTTP Basic authentication, against the user's SCRAM credential or RabbitMQ hash.
+    /// Verifies a plaintext password, as sent in HTTP Basic authentication, against the user's SCRAM credential or RabbitMQ hash. Returns
+    /// null if it is wrong.
     /// </summary>
-    public Task<bool> AcceptsAsync(string user, string password) =>
+    public Task<Identity?> IdentifyAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>
         {
             var credential = accounts.FindUser(user, mechanism) ?? DecoyFor(user);
-            return IsKeyOf(credential, mechanism.ClientKey(mechanism.SaltPassword(password, credential.Salt, credential.Iterations)))
+            var isRight =
+                credential.Matches(mechanism, mechanism.SaltPassword(password, credential.Salt, credential.Iterations))
                 || RabbitHashes.Fits(credential.RabbitHash, password);
+            return isRight ? IdentityOf(user, credential) : null;
         });
 
     public async Task<SaslStep> RespondAsync(string message)
@@ -88,40 +90,32 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
             throw new LoginException("The nonce does not match this authentication exchange.");
         var transcript = Encoding.UTF8.GetBytes($"{begun.Transcript},{message[..message.LastIndexOf(',')]}");
         ScramClient.Xor(clientKey, mechanism.Hmac(begun.Credential.StoredKey, transcript));
-        if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity is null || !IsCurrent(begun, begun.Identity))
+        // A client may hold back its last message until its password has been changed or deleted.
+        if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity?.IsRevoked?.Invoke() != false)
             throw SaslNames.WrongPassword(begun.Identity?.Principal.Name ?? begun.User, isKnown: begun.Identity is not null);
         return new($"v={Convert.ToBase64String(mechanism.Hmac(begun.Credential.ServerKey, transcript))}", begun.Identity);
     }
 
-    /// <summary>
-    /// Returns whether the credential that started the exchange is still valid. A client may hold back its last message until its password
-    /// has been changed or deleted.
-    /// </summary>
-    private bool IsCurrent(PendingLogin begun, Identity identity) =>
-        identity.IsTokenAuthenticated
-            ? accounts.FindToken(begun.User) is not null
-            : accounts.FindUser(begun.User, mechanism) is { } current
-                && CryptographicOperations.FixedTimeEquals(current.StoredKey, begun.Credential.StoredKey);
+    /// <summary>Returns the identity of a user, which lasts as long as the password of this credential.</summary>
+    private Identity IdentityOf(string user, ScramCredential credential) =>
+        new(Principal.User(user)) { IsRevoked = () => !credential.HasSamePassword(accounts.FindUser(user, mechanism)) };
 
     private async Task<(ScramCredential Credential, Identity? Identity)> FindAsync(string name, bool isToken)
     {
         if (isToken && accounts.FindToken(name) is { } token)
         {
-            var owner = token.Owner with { IsDeleted = () => accounts.FindToken(name) is null };
+            var owner = token.Owner with { IsRevoked = () => accounts.FindToken(name) is null };
             return (await LoginThreads.RunAsync(() => CredentialOf(mechanism, token.Password)), owner);
         }
 
         if (!isToken && accounts.FindUser(name, mechanism) is { } credential)
-            return (credential, IdentityOf(name));
+            return (credential, IdentityOf(name, credential));
         // A real token has a fresh salt for each login.
-        return (isToken ? DecoyWith(RandomNumberGenerator.GetBytes(32)) : DecoyFor(name), null);
+        return (isToken ? ScramDecoys.ForToken(mechanism) : DecoyFor(name), null);
     }
 
-    /// <summary>Creates a fake credential, so that an unknown user fails at the same step as a wrong password.</summary>
     private ScramCredential DecoyFor(string name) =>
-        DecoyWith(HMACSHA256.HashData(DecoyKey, Encoding.UTF8.GetBytes($"{mechanism.Name},{name}")));
-
-    private ScramCredential DecoyWith(byte[] salt) => new(salt, new byte[mechanism.HashBytes], [], ScramCredential.IterationsMin);
+        ScramDecoys.ForUser(mechanism, name, accounts.DecoySecret, accounts.ListCredentials(mechanism));
 
     private bool IsKeyOf(ScramCredential credential, byte[] clientKey) =>
         CryptographicOperations.FixedTimeEquals(mechanism.Hash(clientKey), credential.StoredKey);

@@ -7,7 +7,10 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>Decides AlterUserScramCredentials (KIP-554). As in Kafka, a request may change one credential of each user.</summary>
+/// <summary>
+/// Decides AlterUserScramCredentials (KIP-554). As in Kafka, a request may change one credential of each user, unless it is for whole
+/// users. Everything that ends with a password or a user is removed in the same batch of records.
+/// </summary>
 internal static class ScramAlteration
 {
     private static readonly Fault Twice = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
@@ -17,13 +20,20 @@ internal static class ScramAlteration
         var response = new AlterUserScramCredentialsResponse();
         var records = new List<IMetadataRecord>();
         var changes = request
-            .Deletions.Select(deletion => Delete(image.Credentials, deletion))
+            .Deletions.Select(deletion => Delete(image.Credentials, deletion, mayBeMissing: request.IsForWholeUsers))
             .Concat(request.Upsertions.Select(wanted => Set(image, wanted)));
         foreach (var ofUser in changes.GroupBy(change => change.User, StringComparer.Ordinal))
         {
-            var fault = image.Require(MetadataVersions.Scram, "SCRAM") ?? ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
+            var allowedCount = request.IsForWholeUsers ? ofUser.DistinctBy(change => change.Mechanism).Count() : 1;
+            var fault = image.Require(MetadataVersions.Scram, "SCRAM")
+                ?? ofUser.Take(allowedCount).Select(change => change.Fault).FirstOrDefault(found => found is not null)
+                ?? (ofUser.Skip(allowedCount).Any() ? Twice : null);
             if (fault is null)
-                records.AddRange([.. CatalogRemovals(image, ofUser.First()), ofUser.First().Record!]);
+            {
+                List<IMetadataRecord> own = [.. ofUser.Select(change => change.Record).OfType<IMetadataRecord>()];
+                records.AddRange([.. DependentRemovals(image, ofUser.Key, own, request.IsForWholeUsers), .. own]);
+            }
+
             response.Results.Add(
                 new()
                 {
@@ -38,26 +48,69 @@ internal static class ScramAlteration
     }
 
     /// <summary>
-    /// Returns the records that remove a deleted user's tags and permissions, or leftovers that a new user of the same name would inherit.
+    /// Returns the records that remove what ends with a user's credential changes. A changed password ends its delegation tokens. A
+    /// deletion also ends its RabbitMQ tags and permissions, and a new user inherits none that were left over.
     /// </summary>
-    private static IEnumerable<IMetadataRecord> CatalogRemovals(MetadataImage image, Change change)
+    private static IEnumerable<IMetadataRecord> DependentRemovals(
+        MetadataImage image,
+        string user,
+        List<IMetadataRecord> own,
+        bool withGrants
+    )
     {
-        var credentialCount = image.Credentials.Users.GetValueOrDefault(change.User)?.Count ?? 0;
-        var isDeletedOrNew =
-            change.Record is RemoveUserScramCredentialRecord
-                ? credentialCount == 1
-                : credentialCount == 0 && !image.Acls.Catalog.HasUser(change.User);
-        return isDeletedOrNew ? image.Acls.Catalog.RecordsToRemove(change.User) : [];
+        var (before, after) = (image.Credentials, own.Aggregate(image.Credentials, (credentials, record) => credentials.With(record)));
+        var isDeleted = !after.Users.ContainsKey(user);
+        var isNew = !before.Users.ContainsKey(user) && !image.Acls.Catalog.HasUser(user);
+        var hasNewPassword = ScramMechanism.All.Any(mechanism =>
+            before.Find(user, mechanism) is { } former && after.Find(user, mechanism)?.HasSamePassword(former) == false
+        );
+        return
+        [
+            .. isDeleted || isNew ? image.Acls.Catalog.RecordsToRemove(user) : [],
+            .. isDeleted || hasNewPassword ? TokenRemovals(before, user) : [],
+            .. isDeleted && withGrants ? GrantRemovals(image, user) : [],
+        ];
     }
 
-    private static Change Delete(CredentialsImage image, AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion)
+    /// <summary>A user that has requested a token for another owner knows its secret, so that token ends too.</summary>
+    private static IEnumerable<IMetadataRecord> TokenRemovals(CredentialsImage credentials, string user)
     {
-        var mechanism = ScramMechanism.Find(deletion.Mechanism);
+        var principal = $"{Principal.User(user)}";
+        return from token in credentials.Tokens.Values
+            where token.Owner == principal || token.Requester == principal
+            select new RemoveDelegationTokenRecord { TokenId = token.TokenId };
+    }
+
+    private static IEnumerable<IMetadataRecord> GrantRemovals(MetadataImage image, string user) =>
+        [
+            .. from acl in image.Acls.ById
+            where UserGrants.Includes(user, acl.Value)
+            select new RemoveAccessControlEntryRecord { Id = acl.Key },
+            .. from quota in image.Quotas.All
+            where UserGrants.Includes(user, quota)
+            select QuotaImage.RecordOf(quota.Entity, quota.Key, rate: null),
+        ];
+
+    private static Change Delete(
+        CredentialsImage image,
+        AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion,
+        bool mayBeMissing
+    )
+    {
+        var (change, mechanism) = (new Change(deletion.Name, deletion.Mechanism), ScramMechanism.Find(deletion.Mechanism));
         if (FaultOf(deletion.Name, mechanism) is { } fault)
-            return new(deletion.Name, fault);
-        return image.Find(deletion.Name, mechanism!) is null
-            ? new(deletion.Name, new(ErrorCode.ResourceNotFound, "Attempt to delete a user credential that does not exist"))
-            : new(deletion.Name, null, new RemoveUserScramCredentialRecord { Name = deletion.Name, Mechanism = deletion.Mechanism });
+            return change with { Fault = fault };
+        if (image.Find(deletion.Name, mechanism!) is not null)
+            return change with
+            {
+                Record = new RemoveUserScramCredentialRecord { Name = deletion.Name, Mechanism = deletion.Mechanism },
+            };
+        return mayBeMissing
+            ? change
+            : change with
+            {
+                Fault = new(ErrorCode.ResourceNotFound, "Attempt to delete a user credential that does not exist"),
+            };
     }
 
     private static Change Set(MetadataImage image, AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted)
@@ -78,14 +131,15 @@ internal static class ScramAlteration
                 ),
                 _ => null,
             };
-        if (fault is not null)
-            return new(wanted.Name, fault);
+        var change = new Change(wanted.Name, wanted.Mechanism, fault);
+        if (fault is not null || image.Credentials.HasPasswordOf(wanted))
+            return change;
         var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations) with
         {
             RabbitHash = wanted.RabbitHash.ToArray(),
             AccessKeys = image.Credentials.AccessKeysOf(wanted.Name),
         };
-        return new(wanted.Name, null, CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential));
+        return change with { Record = CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential) };
     }
 
     private static Fault? FaultOf(string user, ScramMechanism? mechanism) =>
@@ -95,5 +149,6 @@ internal static class ScramAlteration
 
     private static Fault Unacceptable(string message) => new(ErrorCode.UnacceptableCredential, message);
 
-    private sealed record Change(string User, Fault? Fault, IMetadataRecord? Record = null);
+    /// <summary>One entry of a request. It has neither a fault nor a record if the metadata is already as requested.</summary>
+    private sealed record Change(string User, sbyte Mechanism, Fault? Fault = null, IMetadataRecord? Record = null);
 }

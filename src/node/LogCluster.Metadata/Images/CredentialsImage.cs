@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Security.Cryptography;
 using System.Text;
 using LogCluster.Core.Security;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
@@ -20,6 +21,12 @@ public sealed record CredentialsImage
         ImmutableSortedDictionary.Create<string, DelegationTokenRecord>(StringComparer.Ordinal);
 
     public ScramCredential? Find(string user, ScramMechanism mechanism) => Users.GetValueOrDefault(user)?.GetValueOrDefault(mechanism.Code);
+
+    /// <summary>Returns whether an upsertion shows that it sets the password that the user already has.</summary>
+    public bool HasPasswordOf(AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted) =>
+        !wanted.PasswordWithCurrentSalt.IsEmpty
+        && ScramMechanism.Find(wanted.Mechanism) is { } mechanism
+        && Find(wanted.Name, mechanism)?.Matches(mechanism, wanted.PasswordWithCurrentSalt.Span) == true;
 
     /// <summary>All access keys, ordered by user.</summary>
     public IEnumerable<(string User, AccessKey Key)> AccessKeys => Users.Keys.SelectMany(AccessKeysOf, (user, key) => (user, key));

@@ -10,12 +10,18 @@ namespace LogCluster.Node.Authentication;
 /// On a controller listener, this node's own credentials. They override the metadata, because controllers receive the metadata only after
 /// they have authenticated to each other.
 /// </param>
-internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? tokenSecret, SaslLogin? own) : IScramAccounts
+internal sealed class NodeAccounts(Func<CredentialsImage> credentials, Func<string> decoySecret, string? tokenSecret, SaslLogin? own)
+    : IScramAccounts
 {
     private readonly ScramCredential? _own =
         own?.Account is { } account && ScramMechanism.Find(own.Mechanism) is { } scram
             ? ScramServer.CredentialOf(scram, account.Password)
             : null;
+
+    public string DecoySecret => decoySecret();
+
+    public IEnumerable<ScramCredential> ListCredentials(ScramMechanism mechanism) =>
+        credentials().Users.Values.Select(user => user.GetValueOrDefault(mechanism.Code)).OfType<ScramCredential>();
 
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         own?.Mechanism == mechanism.Name && own.Account?.User == name ? _own : credentials().Find(name, mechanism);
@@ -33,6 +39,6 @@ internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? t
 
     public (string Secret, Identity Owner)? FindAccessKey(string id) =>
         credentials().FindAccessKey(id) is var (user, key)
-            ? (key.Secret, new Identity(Principal.User(user)) { IsDeleted = () => !credentials().AccessKeysOf(user).Contains(key) })
+            ? (key.Secret, new Identity(Principal.User(user)) { IsRevoked = () => !credentials().AccessKeysOf(user).Contains(key) })
             : null;
 }

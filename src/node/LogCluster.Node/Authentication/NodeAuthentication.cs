@@ -70,6 +70,9 @@ public sealed class NodeAuthentication
     /// <summary>True if a listener has SASL.</summary>
     public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
 
+    /// <summary>Whether the operator expects callers to authenticate: a listener has SASL, or all require a client certificate.</summary>
+    public bool RequiresCredentials => HasUsers || (!_listeners.IsEmpty && !_listeners.Keys.Any(AdmitsStrangers));
+
     /// <summary>Whether any listener accepts the SCRAM users stored in the cluster metadata.</summary>
     public bool HasScram => _listeners.Values.Any(listener => listener?.Sasl?.HasScram == true);
 
@@ -81,6 +84,9 @@ public sealed class NodeAuthentication
         select (context.Key, expiry.Value);
 
     public Func<CredentialsImage> Credentials { get; set; } = () => CredentialsImage.Empty;
+
+    /// <inheritdoc cref="IScramAccounts.DecoySecret"/>
+    public Func<string> DecoySecret { get; set; } = () => "";
 
     internal ClientSecurity ToBrokers { get; private set; } = ClientSecurity.None;
 
@@ -213,12 +219,12 @@ public sealed class NodeAuthentication
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 
     /// <summary>
-    /// Returns the HTTP listener's address if anonymous remote clients can read all its pages. Without an authorizer, the pages require no
-    /// authentication.
+    /// Returns the HTTP listener's address if anonymous remote clients can read all its pages, because the node has neither an
+    /// authorizer nor users.
     /// </summary>
     private string[] UnguardedHttp()
     {
-        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.AuthorizerClassName is not null)
+        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.AuthorizerClassName is not null || RequiresCredentials)
             return [];
         var address = HttpListenerAddress.Parse(text);
         var requiresCertificate =
@@ -235,6 +241,7 @@ public sealed class NodeAuthentication
             return null;
         var accounts = new NodeAccounts(
             () => Credentials(),
+            () => DecoySecret(),
             settings.DelegationTokenSecretKey,
             node.ControllerListeners.Contains(listener) ? ToControllers.Sasl : null
         );

@@ -50,6 +50,10 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 
     internal AccessPolicy PolicyFor(Caller caller) => (IsClusterAdministrator(caller) ? _ofAdministrators : policy)!;
 
+    /// <summary>Returns an access that denies everything, for a caller that a node without ACLs must not trust.</summary>
+    public Access DenyingAccessOf(Caller caller, string request) =>
+        new(new Authorizer(new(new HashSet<Principal>(), AllowsWithoutAcl: false), audit), caller, request);
+
     public Access AccessOf(in Client client) => AccessOf(client.Sender);
 
     public Access AccessOf(in Sender sender) => new(this, sender.Caller, sender.Request);

@@ -46,6 +46,9 @@ public enum AdminFault
     KeyPartitionUnknown,
     UserExists,
     UserUnknown,
+
+    /// <summary>A check has failed that an operator with more knowledge may override.</summary>
+    UserDeletionRisky,
     AclUnknown,
     QueueUnknown,
     QueuesUnavailable,

@@ -116,6 +116,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
                 ]
             );
         var routes = kind == AmqpKind.Users ? await _api.RoutesOfAsync(found["name"]) : [];
+        var grants = kind == AmqpKind.Users ? await UserDeletion.ListGrantsAsync(cluster, found["name"]) : [];
         var bindings =
             kind == AmqpKind.Exchanges
                 ? (await _api.BindingsAsync(found[AmqpKind.HostField])).FindAll(binding => binding.Source == found["name"])
@@ -123,6 +124,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
         return (
             found,
             [
+                .. grants,
                 .. routes.Select(route => new PlanWarning.RouteLosesOwner(route)),
                 .. bindings.Select(binding => new PlanWarning.BindingDeleted(binding.Source, binding.Target)).Distinct(),
             ]
@@ -131,8 +133,13 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
 
     /// <summary>Deletes an AMQP resource.</summary>
     /// <param name="resource">As <see cref="PlanDeletionAsync"/> returned it.</param>
-    public Task DeleteAsync(Values resource) =>
-        _api.ChangeAsync("DELETE", kind == AmqpKind.Bindings ? [.. PathOf(resource), resource[BindingKey]] : PathOf(resource));
+    /// <param name="isForced">Lets the last administrator delete itself.</param>
+    public Task DeleteAsync(Values resource, bool isForced = false) =>
+        _api.ChangeAsync(
+            "DELETE",
+            kind == AmqpKind.Bindings ? [.. PathOf(resource), resource[BindingKey]] : PathOf(resource),
+            query: isForced ? "?force=true" : ""
+        );
 
     private static string Normalized(AmqpField field, string? given) =>
         (given ?? field.Default) switch

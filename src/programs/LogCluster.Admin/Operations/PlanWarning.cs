@@ -1,6 +1,7 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Transactions;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Admin.Operations;
 
@@ -139,6 +140,13 @@ public abstract record PlanWarning
     public sealed record MessagesExpired(long Count) : PlanWarning;
 
     public sealed record LoginEnds(string User) : PlanWarning;
+
+    public sealed record AclDeleted(Acl Acl) : PlanWarning;
+
+    public sealed record QuotaDeleted(Quota Quota) : PlanWarning;
+
+    /// <summary>A user's ACLs and quotas are deleted, but the caller may not list them all.</summary>
+    public sealed record GrantsHidden(string User) : PlanWarning;
 
     /// <summary>A trim also deletes records above the high watermark of these partitions, once they are committed.</summary>
     public sealed record UncommittedRecordsDeleted(IReadOnlyList<TopicPartition> Partitions) : PlanWarning;

@@ -4,42 +4,29 @@ using LogCluster.Admin.Security;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Creates a user with a SCRAM password, changes its password, or deletes it.</summary>
+/// <summary>Creates a user with a SCRAM password, or changes its password. <see cref="UserDeletion"/> deletes a user.</summary>
 public sealed class UserChange(AdminClient admin, string user)
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
-    public async Task<UserPlan> PlanAsync(UserAction action)
+    /// <summary>Throws <see cref="AdminException"/> unless the user can be created, or exists and can get a new password.</summary>
+    public async Task CheckAsync(bool isNew)
     {
         var exists = (await admin.Users.ListAsync()).Contains(user);
-        if (action != UserAction.Create)
-            return exists
-                ? new(
-                    action,
-                    action == UserAction.Delete
-                        ?
-                        [
-                            new PlanWarning.LoginEnds(user),
-                            .. (await _amqp.RoutesOfAsync(user)).Select(route => new PlanWarning.RouteLosesOwner(route)),
-                        ]
-                        : []
-                )
-                : throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
+        if (!isNew && !exists)
+            throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
+        if (!isNew)
+            return;
         if (exists)
             throw new AdminException($"User {user} exists.", AdminFault.UserExists);
         UserClient.RequirePlainName(user);
         // The token of an earlier user of this name would authenticate as the new one.
         if (await admin.Users.OwnsTokensAsync(user))
             throw new AdminException($"The name {user} still owns delegation tokens. Expire them first, or choose another name.");
-        return new(action, []);
     }
 
-    /// <summary>Creates, updates or deletes the user as planned.</summary>
-    /// <param name="password">The new password; ignored for a deletion.</param>
-    public Task ApplyAsync(UserPlan plan, string password = "") =>
-        plan.Action == UserAction.Delete ? admin.Users.DeleteAsync(user)
-        : password.Length > 0 ? SetPasswordAsync(password)
-        : throw new AdminException("The password is empty.", AdminFault.InvalidInput);
+    public Task ApplyAsync(string password) =>
+        password.Length > 0 ? SetPasswordAsync(password) : throw new AdminException("The password is empty.", AdminFault.InvalidInput);
 
     /// <summary>
     /// Sets the user's SCRAM password. A user with a RabbitMQ password hash gets a new hash too, so that exported definitions stay
@@ -52,15 +39,4 @@ public sealed class UserChange(AdminClient admin, string user)
         else
             await admin.Users.SetPasswordAsync(user, password);
     }
-}
-
-/// <summary>A validated plan to create, update or delete a user, with its warnings.</summary>
-public sealed record UserPlan(UserAction Action, IReadOnlyList<PlanWarning> Warnings);
-
-/// <summary>The operations that can be applied to a user.</summary>
-public enum UserAction
-{
-    Create,
-    ChangePassword,
-    Delete,
 }

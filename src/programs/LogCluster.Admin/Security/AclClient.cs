@@ -105,7 +105,8 @@ public sealed class AclClient(Cluster cluster)
         static Resource? OwnerOf(Resource target) => target.Type == ResourceType.Topic ? RocketMqTopics.OwnerOf(target.Name) : null;
     }
 
-    private async Task<AccessPolicy?> FindPolicyAsync()
+    /// <summary>Reads the authorizer settings of one broker; null if it hides them, as Kafka does.</summary>
+    internal async Task<AccessPolicy?> FindPolicyAsync()
     {
         var id = new NodeId((await cluster.DescribeAsync([])).Brokers.Keys.First());
         var broker = await cluster.ConnectAsync(id);

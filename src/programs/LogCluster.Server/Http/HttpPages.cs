@@ -43,7 +43,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         Page("/health/live", (_, _) => Task.FromResult(HttpPage.Json(200, new Liveness(Live: true))));
         Page("/health/ready", (_, access) => Task.FromResult(Ready(access)));
         Page("/health/safe-to-stop", SafeToStopAsync);
-        Page("/metrics", (_, access) => MetricsAsync(access));
+        Page("/metrics", (context, _) => MetricsAsync(AccessOf(context)));
         Page("/log", (_, access) => Task.FromResult(Log(access)));
         Page("/groups", (_, access) => groups.ListAsync(access));
         // The name of a group may have slashes.
@@ -81,7 +81,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private async Task ServeAsync(HttpContext context, Func<HttpContext, Access, Task<HttpPage>> find)
     {
         var page = context.Request.Method is "GET" or "HEAD"
-            ? await find(context, node.AccessOf(HttpCaller.Of(context), $"HTTP {Excerpt.Of(context.Request.Path.Value ?? "/")}"))
+            ? await find(context, ReaderAccessOf(context))
             : HttpPage.Error(405, "Only GET and HEAD are allowed.");
         var response = context.Response;
         response.StatusCode = page.Status;
@@ -93,10 +93,26 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             await response.Body.WriteAsync(page.Body, CancellationToken.None);
     }
 
+    private Access AccessOf(HttpContext context) => node.AccessOf(HttpCaller.Of(context), NameOf(context));
+
+    /// <summary>
+    /// Returns the permissions for the log, the groups and the health details. Without an authorizer, every user may read them, but a node
+    /// that requires credentials shows them to no anonymous caller.
+    /// </summary>
+    private Access ReaderAccessOf(HttpContext context) =>
+        node.Authorizer.Policy is null
+        && node.Authentication.RequiresCredentials
+        && HttpCaller.Of(context) is var caller
+        && caller.Principal == Principal.Anonymous
+            ? node.Authorizer.DenyingAccessOf(caller, NameOf(context))
+            : AccessOf(context);
+
+    private static string NameOf(HttpContext context) => $"HTTP {Excerpt.Of(context.Request.Path.Value ?? "/")}";
+
     private HttpPage Ready(Access access)
     {
         var reasons = node.ReasonsNotReady;
-        return HttpPage.Json(reasons is [] ? 200 : 503, new Readiness(reasons is [], Shown(reasons, access)));
+        return HttpPage.Json(reasons is [] ? 200 : 503, new ReadinessReport(reasons is [], Shown(reasons, access)));
     }
 
     private HttpPage Log(Access access) =>
@@ -120,7 +136,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         if (WaitOf(query) is not { } limit)
             return HttpPage.Error(400, $"The only parameter is wait, with up to {WaitSecondsMax} seconds.");
         var safety =
-            query.Length > 0 && MayAnnounceStop(HttpCaller.Of(context), access.IsNode)
+            query.Length > 0 && MayAnnounceStop(HttpCaller.Of(context), AccessOf(context).IsNode)
                 ? await node.WaitForStopAsync(limit, context.RequestAborted)
                 : await WatchStopAsync(limit, context.RequestAborted);
         var report = new StopReport(safety.IsSafe, Shown(safety.Reasons, access), Shown(safety.Interruptions, access));
@@ -174,14 +190,14 @@ internal sealed record PageError(string Error);
 
 internal sealed record Liveness(bool Live);
 
-internal sealed record Readiness(bool Ready, IReadOnlyList<string> Reasons);
+internal sealed record ReadinessReport(bool Ready, IReadOnlyList<string> Reasons);
 
 internal sealed record StopReport(bool Safe, IReadOnlyList<string> Reasons, IReadOnlyList<string> Interruptions);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(PageError))]
 [JsonSerializable(typeof(Liveness))]
-[JsonSerializable(typeof(Readiness))]
+[JsonSerializable(typeof(ReadinessReport))]
 [JsonSerializable(typeof(StopReport))]
 [JsonSerializable(typeof(GroupList))]
 [JsonSerializable(typeof(GroupLag))]

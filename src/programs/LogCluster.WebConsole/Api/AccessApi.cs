@@ -14,7 +14,7 @@ internal static class AccessApi
         api.MapGet("/users", UsersAsync).WithSummary("Lists SCRAM users.");
         api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user. With isNew=false it changes the password of one.");
         api.MapGet("/users/deletion", PlanUserDeletionAsync).WithSummary("Previews the deletion of a user.");
-        api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user, but not the user's ACLs.");
+        api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user with its quotas and ALLOW ACLs.");
         api.MapGet("/acls", AclsAsync).WithSummary("All ACLs.");
         api.MapPost("/acls", AddAclAsync).WithSummary("Adds an ACL.");
         api.MapPost("/acls/deletions", DeleteAclAsync).WithSummary("Deletes exactly this ACL.");
@@ -34,18 +34,19 @@ internal static class AccessApi
         session.ChangeAsync(async admin =>
         {
             var change = new UserChange(admin, body.User);
-            await change.ApplyAsync(await change.PlanAsync(isNew ? UserAction.Create : UserAction.ChangePassword), body.Password);
+            await change.CheckAsync(isNew);
+            await change.ApplyAsync(body.Password);
             return $"Set the password of {body.User}.";
         });
 
     private static Task<Preview> PlanUserDeletionAsync(Session session, string name) =>
-        session.CallAsync(async admin => Preview.Of((await new UserChange(admin, name).PlanAsync(UserAction.Delete)).Warnings));
+        session.CallAsync(async admin => Preview.Of((await new UserDeletion(admin).PlanAsync(name)).Warnings));
 
     private static Task<Outcome> DeleteUserAsync(Session session, string name) =>
         session.ChangeAsync(async admin =>
         {
-            var change = new UserChange(admin, name);
-            await change.ApplyAsync(await change.PlanAsync(UserAction.Delete));
+            var deletion = new UserDeletion(admin);
+            await deletion.ApplyAsync(await deletion.PlanAsync(name));
             return $"Deleted {name}.";
         });
 

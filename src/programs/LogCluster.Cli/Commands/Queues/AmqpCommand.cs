@@ -131,13 +131,16 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
         {
             execute,
         };
+        var force = new Option<bool>("--force") { Description = "Let the last administrator delete itself." };
+        if (kind == AmqpKind.Users)
+            command.Add(force);
         var read = AddFields(command, kind.Fields.Where(field => field.IsKey));
         return command.WithChange(common, async context =>
         {
             var resources = new AmqpResources(context.Cluster, kind);
             var (resource, warnings) = await resources.PlanDeletionAsync(read(context));
             if (context.Get(execute))
-                await resources.DeleteAsync(resource);
+                await resources.DeleteAsync(resource, isForced: kind == AmqpKind.Users && context.Get(force));
             using (var rows = context.Rows([.. Columns, "action"]))
                 rows.Write([.. Shown.Select(field => resource[field.Name]), context.Get(execute) ? "deleted" : "would be deleted"]);
             ExecuteOption.Remind(context, execute, warnings);

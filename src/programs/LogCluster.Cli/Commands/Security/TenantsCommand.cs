@@ -77,7 +77,7 @@ internal static class TenantsCommand
                     "A tenant name may contain only letters, digits and hyphens, so that prefixes cannot overlap."
                 );
             var creation = new UserChange(context.Admin, tenant);
-            var plan = await creation.PlanAsync(UserAction.Create);
+            await creation.CheckAsync(isNew: true);
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
             if (context.OnlyPreviews($"create user {tenant}, and give it all names with the prefix \"{Tenants.PrefixOf(tenant)}\""))
@@ -88,7 +88,7 @@ internal static class TenantsCommand
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
             await AddDefaultLimitsAsync(context.Admin, tenant, given: rates.ConvertAll(rate => rate.Key));
             await AddVirtualHostAsync(context.Admin, tenant);
-            await creation.ApplyAsync(plan, password);
+            await creation.ApplyAsync(password);
             using var rows = context.Rows("tenant", "prefix", "password");
             rows.Write(tenant, Tenants.PrefixOf(tenant), context.Get(source.Generated) ? password : null);
         });
@@ -96,31 +96,28 @@ internal static class TenantsCommand
 
     private static LogctlCommand Delete(CommonOptions common)
     {
-        var (name, execute) = (NameArgument(), ExecuteOption.Create());
+        var (name, execute, force) = (NameArgument(), ExecuteOption.Create(), UsersCommand.ForceOption());
         return new LogctlCommand(
             "delete",
-            "Delete a tenant's credentials, quotas and ACLs. Its topics, groups and schemas are not deleted.",
+            "Delete a tenant's credentials, quotas and ALLOW ACLs. Its topics, groups and schemas are not deleted.",
             "logctl tenants delete shop --execute"
         )
         {
             name,
             execute,
+            force,
         }.WithChange(common, async context =>
         {
             var (tenant, admin) = (context.Get(name), context.Admin);
             if (!(await ListAsync(admin)).Contains(tenant))
                 throw new LogctlException($"There is no tenant {tenant}. See: logctl tenants list");
+            var deletion = new UserDeletion(admin) { IsForced = context.Get(force), AcceptsMissingPassword = true };
+            var plan = await deletion.PlanAsync(tenant);
             if (context.Get(execute))
-            {
-                await admin.Users.DeleteAsync(tenant);
-                foreach (var quota in (await admin.Quotas.ListAsync()).Where(quota => quota.Entity.User == tenant))
-                    await admin.Quotas.ChangeAsync(quota.Entity, [(quota.Key, null)]);
-                await admin.Acls.DeleteAsync([new AclFilter(Principal: $"{Principal.User(tenant)}")]);
-            }
-
+                await deletion.ApplyAsync(plan);
             using (var rows = context.Rows("tenant", "action"))
                 rows.Write(tenant, context.Get(execute) ? "deleted" : "would be deleted");
-            ExecuteOption.Remind(context, execute);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 

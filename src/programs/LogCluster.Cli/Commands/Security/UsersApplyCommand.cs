@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Commands.Security;
 
 /// <summary>
 /// <c>logctl users apply</c>: sets the password and exact ACLs of each user listed in a file. Other users are unchanged. Each run sets the
-/// passwords again, because they cannot be read back.
+/// passwords again, because they cannot be read back; a password that is already set keeps its connections.
 /// </summary>
 internal static class UsersApplyCommand
 {

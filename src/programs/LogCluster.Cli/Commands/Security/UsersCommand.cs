@@ -12,10 +12,16 @@ internal static class UsersCommand
         {
             List(common),
             SetPassword(common, "create", "Create a user for SCRAM-SHA-256 and SCRAM-SHA-512.", isNew: true),
-            SetPassword(common, "password", "Change a user's password. Existing connections stay open.", isNew: false),
+            SetPassword(common, "password", "Change a user's password. The connections and tokens of the old one end.", isNew: false),
             UsersApplyCommand.Create(common),
             AccessKeysCommand.Create(common),
             Delete(common),
+        };
+
+    public static Option<bool> ForceOption() =>
+        new("--force")
+        {
+            Description = "Delete the last administrator, or a resource's only ACLs on a cluster that hides its authorizer settings.",
         };
 
     private static LogctlCommand List(CommonOptions common) =>
@@ -39,11 +45,11 @@ internal static class UsersCommand
         {
             var user = context.Get(name);
             var change = new UserChange(context.Admin, user);
-            var plan = await change.PlanAsync(isNew ? UserAction.Create : UserAction.ChangePassword);
+            await change.CheckAsync(isNew);
             if (context.OnlyPreviews($"{(isNew ? "create" : "change the password of")} user {user}"))
                 return;
             var password = source.Read(context);
-            await change.ApplyAsync(plan, password);
+            await change.ApplyAsync(password);
             using var rows = context.Rows("user", "action", "password");
             rows.Write(user, isNew ? "created" : "changed", context.Get(source.Generated) ? password : null);
         });
@@ -51,22 +57,23 @@ internal static class UsersCommand
 
     private static LogctlCommand Delete(CommonOptions common)
     {
-        var (name, execute) = (NameArgument(), ExecuteOption.Create());
+        var (name, execute, force) = (NameArgument(), ExecuteOption.Create(), ForceOption());
         return new LogctlCommand(
             "delete",
-            "Delete a user's password and access keys. LogCluster also closes its connections. ACLs, quotas and tokens remain.",
+            "Delete a user with its connections, tokens, access keys, quotas and ALLOW ACLs.",
             "logctl users delete alice --execute"
         )
         {
             name,
             execute,
+            force,
         }.WithChange(common, async context =>
         {
             var user = context.Get(name);
-            var change = new UserChange(context.Admin, user);
-            var plan = await change.PlanAsync(UserAction.Delete);
+            var deletion = new UserDeletion(context.Admin) { IsForced = context.Get(force) };
+            var plan = await deletion.PlanAsync(user);
             if (context.Get(execute))
-                await change.ApplyAsync(plan);
+                await deletion.ApplyAsync(plan);
             using (var rows = context.Rows("user", "action"))
                 rows.Write(user, context.Get(execute) ? "deleted" : "would be deleted");
             ExecuteOption.Remind(context, execute, plan.Warnings);
