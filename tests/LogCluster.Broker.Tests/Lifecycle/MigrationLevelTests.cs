@@ -1,6 +1,5 @@
 using System.Text;
 using LogCluster.Admin.Health;
-using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.Support;
@@ -126,7 +125,8 @@ public sealed class MigrationLevelTests
         // Each start runs a little longer, so that the crashes cover the election, the conversion and its replication.
         for (var runMs = 1; runMs < 3_000; runMs += 1 + (runMs / 2))
         {
-            Array.ForEach(ids, id => cluster.Begin(id));
+            foreach (var id in ids)
+                _ = cluster.Begin(id);
             cluster.World.RunFor(TimeSpan.FromMilliseconds(runMs));
             Array.ForEach(ids, id => cluster.Kill(id));
         }
