@@ -54,7 +54,13 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public string[] Path { get; } = [.. request.Path.Select(JsonInput.Short)];
 
-    public async Task ReadBodyAsync() => Body = JsonInput.Parse(await request.ReadBodyAsync());
+    /// <summary>Reads the request body. <see cref="Body"/> is valid until the caller disposes the result.</summary>
+    public async Task<IDisposable?> ReadBodyAsync()
+    {
+        var document = JsonInput.Parse(await request.ReadBodyAsync());
+        Body = JsonInput.Of(document);
+        return document;
+    }
 
     public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
 

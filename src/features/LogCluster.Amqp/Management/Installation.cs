@@ -90,7 +90,8 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 
     private static async Task PrepareAsync(ApiCall call)
     {
-        await call.ReadBodyAsync();
+        // The body is used until the installation ends, and then left to the garbage collector.
+        _ = await call.ReadBodyAsync();
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }
 

@@ -22,7 +22,8 @@ internal readonly struct JsonInput(JsonElement element)
     /// <summary>The maximum JSON size of arguments or headers. An AMQP frame carries 128 KB, and escapes make JSON larger.</summary>
     private const int TableBytesMax = 512 << 10;
 
-    public static JsonInput Parse(ReadOnlyMemory<byte> body)
+    /// <summary>Parses a body without copying it; null if it is empty. Disposing returns the document's index to the array pool.</summary>
+    public static JsonDocument? Parse(ReadOnlyMemory<byte> body)
     {
         try
         {
@@ -35,13 +36,15 @@ internal readonly struct JsonInput(JsonElement element)
                 _ = reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName ? reader.GetString() : null;
             }
 
-            return body.IsEmpty ? default : ObjectOf(JsonElement.Parse(body.Span), "the body");
+            return body.IsEmpty ? null : JsonDocument.Parse(body);
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
             throw AmqpException.Precondition("not_json");
         }
     }
+
+    public static JsonInput Of(JsonDocument? body) => body is null ? default : ObjectOf(body.RootElement, "the body");
 
     /// <summary>Returns the text if it fits an AMQP short string (255 bytes), and throws otherwise.</summary>
     public static string Short(string text) =>

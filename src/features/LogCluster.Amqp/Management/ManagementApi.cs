@@ -49,8 +49,7 @@ internal static class ManagementApi
                 await call.UntilAsync(() =>
                     call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)
                 );
-            if (request.Method is "PUT" or "POST" && AdmitsBody(call))
-                await call.ReadBodyAsync();
+            using var body = request.Method is "PUT" or "POST" && AdmitsBody(call) ? await call.ReadBodyAsync() : null;
             return await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
         }
         catch (AmqpException e)
