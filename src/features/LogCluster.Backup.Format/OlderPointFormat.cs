@@ -6,6 +6,7 @@ namespace LogCluster.Backup.Format;
 /// </summary>
 public static class OlderPointFormat
 {
+    private const string Writers = "release 0.10.0 or an unfinalized 0.11.0";
     private const string Limitations = "is unsigned, may contain part of a transaction, and lacks the retention defaults of its nodes";
 
     /// <summary>Returns whether a restore point has the older format, which names no writer.</summary>
@@ -25,12 +26,12 @@ public static class OlderPointFormat
         {
             if (await archive.ReadFirstAsync([name]) is { } earlier && !IsUsedBy(earlier.Point))
                 throw new InvalidDataException(
-                    $"restore point {shown} has the unsigned format of release 0.10.0, but was added after the backup had left that "
+                    $"restore point {shown} has the unsigned format of {Writers}, but was added after the backup had left that "
                         + "format; it may be forged, so select an earlier one with --at"
                 );
         }
 
-        return $"Warning: restore point {shown} has the format of release 0.10.0, so it {Limitations}.";
+        return $"Warning: restore point {shown} has the format of {Writers}, so it {Limitations}.";
     }
 
     /// <summary>Returns the notes for a listed restore point, without reading it.</summary>

@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 

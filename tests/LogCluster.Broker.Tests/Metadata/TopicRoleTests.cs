@@ -44,7 +44,7 @@ public sealed class TopicRoleTests : IDisposable
         ("Kafka", TopicOperation.Delete, "ok ok ok ok 44 ok ok 44 42"),
         ("Kafka", TopicOperation.ReceiveFromExchange, "ok ok ok ok 40 ok ok 40 40"),
         ("Kafka", TopicOperation.ReceiveDeadLetters, "ok ok ok ok no ok ok 40 no"),
-        ("AMQP", TopicOperation.BackQueue, "ok 406 406 406 406 406 406 403 403"),
+        ("AMQP", TopicOperation.UseAsQueueTopic, "ok 406 406 406 406 406 406 403 403"),
         ("RocketMQ", TopicOperation.ServeRocketMq, "ok ok 16 16 29 ok ok 16 16"),
         ("RocketMQ", TopicOperation.Produce, "ok ok 16 16 29 ok ok 16 16"),
         ("RocketMQ", TopicOperation.AddPartitions, "ok 1 16 16 29 1 1 16 16"),

@@ -77,7 +77,7 @@ public sealed class TopicAvailabilityTests
         void Ask()
         {
             foreach (var (name, _) in Topics)
-                _ = image.RoleOf(name).Refuses(TopicOperation.Produce, Exemption.Decisions);
+                _ = image.RoleOf(name).Refuses(TopicOperation.Produce, Exemption.CommitOrCancel);
         }
     }
 

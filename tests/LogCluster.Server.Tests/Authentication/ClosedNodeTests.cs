@@ -23,7 +23,7 @@ public sealed class ClosedNodeTests
         await node.KillAsync();
         var directory = new DirectoryInfo(node.DataDirectory);
         Assert.DoesNotContain(directory.EnumerateFileSystemInfos("*", SearchOption.AllDirectories), entry =>
-            (entry.UnixFileMode & Others) != 0
+            (entry.UnixFileMode & Others) != UnixFileMode.None
         );
 
         directory.UnixFileMode |= Others;

@@ -4,7 +4,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Server.Tests.Documents;
 
-/// <summary>Generates the reference of topic kinds from the <see cref="TopicTable"/>.</summary>
+/// <summary>Generates the reference of topic kinds from the <see cref="TopicPolicies"/>.</summary>
 public sealed class TopicReferencePageTests
 {
     private const string Introduction = """
@@ -43,7 +43,7 @@ public sealed class TopicReferencePageTests
         (TopicOperation.Delete, "delete"),
         (TopicOperation.ReceiveFromExchange, "bind to an exchange"),
         (TopicOperation.ReceiveDeadLetters, "receive share group dead letters"),
-        (TopicOperation.BackQueue, "use as `x-topic`"),
+        (TopicOperation.UseAsQueueTopic, "use as `x-topic`"),
         (TopicOperation.ServeRocketMq, "use with RocketMQ clients"),
         (TopicOperation.BackUp, "back up the log"),
     ];
@@ -52,7 +52,7 @@ public sealed class TopicReferencePageTests
     private static readonly TopicOperation[] WithoutErrorCode =
     [
         TopicOperation.ReceiveDeadLetters,
-        TopicOperation.BackQueue,
+        TopicOperation.UseAsQueueTopic,
         TopicOperation.ServeRocketMq,
         TopicOperation.BackUp,
     ];
@@ -61,7 +61,7 @@ public sealed class TopicReferencePageTests
     public void The_topic_reference_is_current()
     {
         Assert.Equal(Enum.GetValues<TopicOperation>(), Columns.Select(column => column.Operation));
-        var kinds = Enum.GetValues<TopicKind>().Except([TopicKind.System]).Select(TopicTable.RowOf).ToList();
+        var kinds = Enum.GetValues<TopicKind>().Except([TopicKind.System]).Select(TopicPolicies.RowOf).ToList();
         var system = SystemTopic.All.Select(topic => topic.Rules).ToList();
         ReferencePage.Check(
             "topics.md",
@@ -74,9 +74,9 @@ public sealed class TopicReferencePageTests
             "## Operations during a restore and on a standby",
             "These restrictions apply in addition to those of the topic's kind.",
             TableOf([
-                ("being restored", TopicTable.RowOf(TopicAvailability.Restoring)),
-                ("copy on a standby", TopicTable.RowOf(TopicAvailability.StandbyCopy)),
-                ("on a fenced cluster", TopicTable.RowOf(TopicAvailability.Fenced)),
+                ("being restored", TopicPolicies.RowOf(TopicAvailability.Restoring)),
+                ("copy on a standby", TopicPolicies.RowOf(TopicAvailability.StandbyCopy)),
+                ("on a fenced cluster", TopicPolicies.RowOf(TopicAvailability.Fenced)),
             ]),
             "## Required settings",
             Settings,
@@ -110,7 +110,7 @@ public sealed class TopicReferencePageTests
         {
             Exemption.None => "",
             Exemption.ClusterAction => ", except with CLUSTER_ACTION",
-            Exemption.Decisions => ", except commits and cancellations",
+            Exemption.CommitOrCancel => ", except commits and cancellations",
             Exemption.LostRecords => ", except records that tiered storage has lost",
             Exemption.WithOwner => ", except together with that topic",
             _ => throw new ArgumentOutOfRangeException(nameof(cell)),

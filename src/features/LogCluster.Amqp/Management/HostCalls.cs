@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;

@@ -3,6 +3,7 @@ using LogCluster.DeliveryEngine;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;

@@ -321,7 +321,7 @@ internal sealed class QueueOperations(ClientSession session)
         session.Permissions.RequireReading(queue);
         var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);
         var fault =
-            role.Refuses(TopicOperation.BackQueue) is { } refusal ? refusal.Message
+            role.Refuses(TopicOperation.UseAsQueueTopic) is { } refusal ? refusal.Message
             : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
                 ? "the topic has several partitions, so it cannot have a single active consumer"
             : null;

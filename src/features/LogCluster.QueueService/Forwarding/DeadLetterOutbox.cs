@@ -154,7 +154,7 @@ internal sealed class DeadLetterOutbox : IShipmentSource
     /// <inheritdoc cref="OutboxLetters.Purge"/>
     public void Purge() => _letters.Purge();
 
-    public void Describe(DeclaredNotes notes) => _letters.Describe(notes);
+    public void WriteTo(DeclaredNotes notes) => _letters.WriteTo(notes);
 
     /// <summary>Starts sending, unless the outbox is already sending or is empty.</summary>
     public void Start()
@@ -269,9 +269,9 @@ internal sealed class DeadLetterOutbox : IShipmentSource
             var written = new TaskCompletionSource<ErrorCode>(TaskCreationOptions.RunContinuationsAsynchronously);
             var next = Relay ?? target;
             foreach (var message in messages[..^1])
-                _services.Writers.Forward(_target.Address(message, next), [next], onDone: () => { }, isFromOutbox: true);
+                _services.Writers.Forward(_target.WrapIfRelayed(message, next), [next], onDone: () => { }, isFromOutbox: true);
             _services.Writers.Forward(
-                _target.Address(messages[^1], next),
+                _target.WrapIfRelayed(messages[^1], next),
                 [next],
                 onDone: () => written.SetResult(ErrorCode.None),
                 isFromOutbox: true
@@ -328,7 +328,7 @@ internal sealed class DeadLetterOutbox : IShipmentSource
     private List<OutgoingRecord> RecordsOf(List<AmqpMessage> messages, AmqpQueue target) =>
         [
             .. messages.Zip(Listed, (message, offset) =>
-                MessageRecords.ToRecord(_target.Address(message, target), target, Node.Runtime.TimestampMs, _router.OriginOf(offset))
+                MessageRecords.ToRecord(_target.WrapIfRelayed(message, target), target, Node.Runtime.TimestampMs, _router.OriginOf(offset))
             ),
         ];
 

@@ -501,7 +501,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             return;
         var listed = _outboxes.Values.SelectMany(outbox => outbox.Listed).Distinct().ToList();
         foreach (var outbox in _outboxes.Values.Where(outbox => !outbox.IsEmpty))
-            outbox.Describe(notes);
+            outbox.WriteTo(notes);
         var rejected = _denied.Concat(_unrouted).Where(offset => _letters[offset].Reason == DeathReason.Rejected);
         foreach (var offset in listed.Concat(rejected))
             notes.Letters.Add(new() { Offset = offset, Reason = DeadRecords.StoredNumberOf(_letters[offset].Reason) });

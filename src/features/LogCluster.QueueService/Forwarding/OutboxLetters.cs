@@ -89,7 +89,7 @@ internal sealed class OutboxLetters(DeclaredNotes.StoredOutbox state, DeadLetter
         Invariant.Check(state.SentCount <= state.Offsets.Count);
     }
 
-    public void Describe(DeclaredNotes notes)
+    public void WriteTo(DeclaredNotes notes)
     {
         notes.Outboxes.Add(
             new()

@@ -47,7 +47,7 @@ internal sealed class OutboxTarget(Uuid queueId, DeadLetterRouter router, Forwar
     public void OnEmptied() => WaitsForRoom = false;
 
     /// <summary>Returns a letter as the next queue stores it: in an envelope if that queue only relays it.</summary>
-    public AmqpMessage Address(AmqpMessage letter, AmqpQueue next) =>
+    public AmqpMessage WrapIfRelayed(AmqpMessage letter, AmqpQueue next) =>
         next.HasEnvelopes && _route is Route.Relayed { Target: var target } ? DeliveryDelays.WrapLetter(letter, target, next) : letter;
 
     /// <summary>Refreshes <see cref="Room"/>. If the target was full, waits for capacity, unless a batch must be completed first.</summary>

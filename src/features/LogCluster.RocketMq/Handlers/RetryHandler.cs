@@ -105,12 +105,12 @@ internal sealed class RetryHandler(
     {
         var source = message[PropertyNames.RetryTopic] is { } name ? Names.KafkaTopic(name) : null;
         // A dead letter requires the retry topic too, because a redrive sends it there.
-        var retries = await provisioner.OfGroupAsync(request, RocketMqTopics.RetriesOf(group), source);
+        var retries = await provisioner.EnsureGroupTopicAsync(request, RocketMqTopics.RetriesOf(group), source);
         if (timing is [_, ..])
             return (await store.DeferAsync(request, retries, partition: 0, message, timing)).Offset;
         if (timing is [])
             return await store.AppendAsync(request, retries, partition: 0, [MessageRecords.ToRecord(message)]);
-        var deadLetters = await provisioner.OfGroupAsync(request, RocketMqTopics.DeadLettersOf(group), source);
+        var deadLetters = await provisioner.EnsureGroupTopicAsync(request, RocketMqTopics.DeadLettersOf(group), source);
         var reason = $"group {group} failed to process it in {Plural.Of(message.Attempts, "attempt")}";
         return await store.AppendAsync(
             request,

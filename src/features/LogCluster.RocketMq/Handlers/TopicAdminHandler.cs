@@ -46,7 +46,7 @@ internal sealed class TopicAdminHandler(
                 $"A topic requires a name that is not reserved, and 1 to {PhysicalOffset.PendingPartition} queues."
             );
         var topic = RocketMqTopics.GroupOf(name) is not null
-            ? await provisioner.OfGroupAsync(request, name, source: null)
+            ? await provisioner.EnsureGroupTopicAsync(request, name, source: null)
             : topics.Find(request, name, AclOperation.Describe) ?? await provisioner.CreateAsync(request, name, count);
         if (topic.Partitions.Count > count)
             throw RemotingException.Unsupported($"removing queues; {command["topic"]} has {topic.Partitions.Count}");

@@ -30,7 +30,7 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
 
     /// <summary>Returns a topic that the caller may write to, and creates it if the configuration allows that.</summary>
     public async ValueTask<TopicImage> ForSendAsync(Request request, string name, int queueCount) =>
-        RocketMqTopics.GroupOf(name) is not null ? await OfGroupAsync(request, name, source: null)
+        RocketMqTopics.GroupOf(name) is not null ? await EnsureGroupTopicAsync(request, name, source: null)
         : topics.Find(request, name, AclOperation.Write) is { } found ? found
         : name == Names.TraceTopic ? await CreateOrdinaryAsync(name, queueCount: 1, sender: null)
         : node.Config.AutoCreateTopicsEnable && name != Names.DefaultTopic
@@ -39,14 +39,14 @@ internal sealed class TopicProvisioner(RocketMqContext node, TopicDirectory topi
 
     /// <summary>Returns a retry or dead-letter topic that the caller may write to, once it lists the source of the next message.</summary>
     /// <param name="source">The topic of the failed message, whose durability the topic inherits; null if there is none.</param>
-    public async ValueTask<TopicImage> OfGroupAsync(Request request, string name, string? source)
+    public async ValueTask<TopicImage> EnsureGroupTopicAsync(Request request, string name, string? source)
     {
         var found = topics.Find(request, name, AclOperation.Write);
         var sources = SourcesFor(request, RocketMqTopics.GroupOf(name)!, source);
         var payer = new QuotaEntity(request.Sender.Caller.Principal.Name, RocketMqContext.ClientId);
         if (found is null)
         {
-            var wanted = ManagedTopic.RocketMqFailures(name, sources, CommandCodec.FrameBytesMax);
+            var wanted = ManagedTopic.RocketMqRetryOrDeadLetter(name, sources, CommandCodec.FrameBytesMax);
             await CreateOnceAsync(name, () => Managed.CreateAsNodeAsync(wanted, payer));
             // Somebody else may have created the topic.
             found = topics.Find(request, name, AclOperation.Write) ?? throw TopicDirectory.NotFound(name);

@@ -29,7 +29,7 @@ public static class ScramDecoys
         var key = HMACSHA256.HashData(Encoding.UTF8.GetBytes(secret), Encoding.UTF8.GetBytes($"{mechanism.Name},{name}"));
         var model = real.Take(ModelsMax).ToList() is [_, ..] models ? models[key[0] % models.Count] : null;
         var salt = HKDF.Expand(HashAlgorithmName.SHA256, key, Math.Clamp(model?.Salt.Length ?? SaltBytes, 1, SaltBytesMax));
-        if (model is not null && !model.Salt.AsSpan().ContainsAnyExcept(KafkaDigits))
+        if (model is not null && Array.TrueForAll(model.Salt, value => KafkaDigits.Contains(value)))
             salt = Array.ConvertAll(salt, value => KafkaDigits[value % KafkaDigits.Length]);
         return With(mechanism, salt, model?.Iterations ?? ScramCredential.IterationsMin);
     }

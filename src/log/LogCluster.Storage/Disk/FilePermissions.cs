@@ -40,7 +40,7 @@ public static partial class FilePermissions
     {
         try
         {
-            if (File.GetUnixFileMode(entry.FullName) is var mode && (mode & Others) != 0)
+            if (File.GetUnixFileMode(entry.FullName) is var mode && (mode & Others) != UnixFileMode.None)
                 File.SetUnixFileMode(entry.FullName, mode & ~Others);
             return true;
         }

@@ -199,7 +199,7 @@ public sealed class ClusterController : IStateMachine
         WithDerived(new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode: false).Decide(request));
 
     private MetadataDecision<TResponse> WithDerived<TResponse>(MetadataDecision<TResponse> decision) =>
-        _state.Derived.Follow(decision, Image, _state.Defaults);
+        _state.Derived.WithDurabilityUpdates(decision, Image, _state.Defaults);
 
     private OwnerClaims ClaimsOf(Caller? caller) =>
         new(RoutePermissions.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));

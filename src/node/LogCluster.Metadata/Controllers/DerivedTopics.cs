@@ -81,7 +81,7 @@ internal sealed class DerivedTopics
     }
 
     /// <summary>Extends a decision with the records that raise the derived topics that its own records would leave less durable.</summary>
-    public MetadataDecision<TResponse> Follow<TResponse>(
+    public MetadataDecision<TResponse> WithDurabilityUpdates<TResponse>(
         MetadataDecision<TResponse> decision,
         MetadataImage image,
         ControllerDefaults defaults

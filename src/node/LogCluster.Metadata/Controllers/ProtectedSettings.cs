@@ -8,7 +8,7 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Applies the settings columns of the <see cref="TopicTable"/> to the new values of one resource. Only changed keys are checked, so a
+/// Applies the settings columns of the <see cref="TopicPolicies"/> to the new values of one resource. Only changed keys are checked, so a
 /// topic that violates a rule may retain its value. Nodes are exempt from all rules except those of system topics and standbys.
 /// </summary>
 internal sealed class ProtectedSettings(MetadataImage image, ConfigResource resource, IReadOnlyDictionary<string, string> values)

@@ -8,7 +8,7 @@ namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
 /// A topic in which the cluster stores its own state. The static properties define these topics, and each has a row in the
-/// <see cref="TopicTable"/>. Immutable.
+/// <see cref="TopicPolicies"/>. Immutable.
 /// </summary>
 public sealed class SystemTopic
 {
@@ -118,8 +118,8 @@ public sealed class SystemTopic
 
     public string Name { get; }
 
-    /// <summary>The topic's row in the <see cref="TopicTable"/>.</summary>
-    public TopicRules Rules => field ??= TopicTable.RowOf(this);
+    /// <summary>The topic's row in the <see cref="TopicPolicies"/>.</summary>
+    public TopicRules Rules => field ??= TopicPolicies.RowOf(this);
 
     /// <summary>Kafka's flag for a topic that only coordinators append to. Clients hide such topics.</summary>
     public bool IsInternal { get; private init; }

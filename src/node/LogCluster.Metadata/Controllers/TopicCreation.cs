@@ -113,7 +113,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         var firstEpoch = keepsEpoch ? 0 : TopicContinuity.NextEpochOf(_state, topic.Name);
         var target = TargetOf(topic, role.System, placement[0].Length);
         partitions.ForEach(partition => (partition.LeaderEpoch, partition.TargetReplicationFactor) = (firstEpoch, target));
-        if (!keepsEpoch && !IsOfStandby && !TopicTable.RowOf(kind).IsExchange)
+        if (!keepsEpoch && !IsOfStandby && !TopicPolicies.RowOf(kind).IsExchange)
             TopicContinuity.Continue(_state, topic.Name, partitions);
         if (!validateOnly)
             _records.AddRange([

@@ -8,7 +8,7 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// What a topic is for in one metadata image, and therefore which operations the <see cref="TopicTable"/> permits. A role is derived on
+/// What a topic is for in one metadata image, and therefore which operations the <see cref="TopicPolicies"/> permits. A role is derived on
 /// demand with one lookup and no allocation, so it is never stale. A topic that does not exist has the role of its name. Immutable.
 /// </summary>
 public readonly struct TopicRole
@@ -21,7 +21,7 @@ public readonly struct TopicRole
         Name = name;
         _settings = image.ConfigsOf(ConfigResource.Topic(name));
         System = SystemTopic.Find(name, image, node);
-        Rules = System?.Rules ?? TopicTable.RowOf(TopicKinds.Of(name, _settings));
+        Rules = System?.Rules ?? TopicPolicies.RowOf(TopicKinds.Of(name, _settings));
     }
 
     public string Name { get; }
@@ -74,7 +74,7 @@ public readonly struct TopicRole
 
     /// <summary>Applies only the row of the topic's availability.</summary>
     public Fault? AvailabilityRefuses(TopicOperation operation) =>
-        Restriction.Find(TopicTable.RowOf(Availability), operation)?.Apply(this, Exemption.None);
+        Restriction.Find(TopicPolicies.RowOf(Availability), operation)?.Apply(this, Exemption.None);
 
     /// <summary>Returns an error for the first required setting that a request violates; null if there is none.</summary>
     /// <param name="violates">Receives each key with its required value.</param>

@@ -4,7 +4,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>One row of the <see cref="TopicTable"/>: what a kind of topic permits and requires. Immutable.</summary>
+/// <summary>One row of the <see cref="TopicPolicies"/>: what a kind of topic permits and requires. Immutable.</summary>
 /// <param name="Title">The name of the row in the documentation.</param>
 /// <param name="Contents">What such a topic stores, for error messages.</param>
 public sealed record TopicRules(TopicKind Kind, string Title, string Contents)
@@ -34,7 +34,7 @@ public sealed record TopicRules(TopicKind Kind, string Title, string Contents)
     public Restriction? RestrictionOf(TopicOperation operation) => Restriction.Find(Restrictions, operation);
 }
 
-/// <summary>A cell of the <see cref="TopicTable"/> that rejects an operation. Immutable.</summary>
+/// <summary>A cell of the <see cref="TopicPolicies"/> that rejects an operation. Immutable.</summary>
 /// <param name="Message">The error message, in which <c>{topic}</c> and <c>{owner}</c> are replaced by names.</param>
 public sealed record Restriction(TopicOperation Operation, ErrorCode Error, string Message)
 {
@@ -69,7 +69,7 @@ public sealed record Restriction(TopicOperation Operation, ErrorCode Error, stri
 /// <param name="Description">Completes "rejected while …" in the documentation.</param>
 public sealed record RestrictionScope(string Description, Func<TopicRole, bool> Holds);
 
-/// <summary>The columns of the <see cref="TopicTable"/>. Each operation has the same result through every protocol and tool.</summary>
+/// <summary>The columns of the <see cref="TopicPolicies"/>. Each operation has the same result through every protocol and tool.</summary>
 public enum TopicOperation
 {
     /// <summary>Creates a topic with this name.</summary>
@@ -96,7 +96,7 @@ public enum TopicOperation
     ReceiveDeadLetters,
 
     /// <summary>Becomes the <c>x-topic</c> of an AMQP queue.</summary>
-    BackQueue,
+    UseAsQueueTopic,
 
     /// <summary>Is visible to RocketMQ clients.</summary>
     ServeRocketMq,
@@ -115,7 +115,7 @@ public enum Exemption
     ClusterAction = 1,
 
     /// <summary>The records only commit or cancel pending messages. The exchange's record rule verifies that.</summary>
-    Decisions = 2,
+    CommitOrCancel = 2,
 
     /// <summary>Tiered storage has already lost the records.</summary>
     LostRecords = 4,

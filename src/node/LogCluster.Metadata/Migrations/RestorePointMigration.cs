@@ -32,7 +32,7 @@ public static class RestorePointMigration
                 .Concat(acls.Records())
                 .Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record)),
         ];
-        // Only the number of users is stored unencrypted. Without their names, placeholders stand for those that the cluster must lack.
+        // Without the key, only the user count is known. Add one placeholder for each user beyond the target cluster's count.
         point.UserHashes = saved.Users.IsEmpty
             ? [.. Enumerable.Range(0, Math.Max(0, point.UserCount - target.Credentials.Users.Count))]
             : [.. saved.Users.Keys.Select(hashOf)];

@@ -45,7 +45,7 @@ public sealed class ManagedTopic
         new(RocketMqTopics.ExchangeOf(target), messageBytesMax, [RocketMqMarker, .. RoutingTo(target)]);
 
     /// <summary>Describes the retry or dead-letter topic of a RocketMQ group, depending on the name.</summary>
-    public static ManagedTopic RocketMqFailures(string name, IEnumerable<string> sources, int messageBytesMax) =>
+    public static ManagedTopic RocketMqRetryOrDeadLetter(string name, IEnumerable<string> sources, int messageBytesMax) =>
         new(name, messageBytesMax, RocketMqMarker, (RocketMqTopics.SourcesKey, string.Join(',', sources)));
 
     private static (string Key, string Value)[] RoutingTo(string target) =>

@@ -11,7 +11,7 @@ namespace LogCluster.Node.Controllers;
 
 /// <summary>
 /// Creates the topics that nodes manage for queues, delays, retries and dead letters. A feature describes a <see cref="ManagedTopic"/>, and
-/// this service adds the settings from the <see cref="TopicTable"/>, chooses the replication factor, and charges the mutation quota. Each
+/// this service adds the settings from the <see cref="TopicPolicies"/>, chooses the replication factor, and charges the mutation quota. Each
 /// change returns null once the local metadata contains it, and otherwise the error. Thread-safe.
 /// </summary>
 /// <param name="newest">Returns the image that features see, which may be ahead of <see cref="MetadataCache.Current"/>.</param>
@@ -42,8 +42,8 @@ public sealed class ManagedTopics(
     {
         var topic = TopicCreator.WithDefaults(wanted.Name);
         topic.NumPartitions = 1;
-        var durability = wanted.Kind.IsDerived() ? PlaceLikeSources(topic, wanted.Sources) : PlaceLikeTopology(topic);
-        var rules = TopicTable.RowOf(wanted.Kind);
+        var durability = wanted.Kind.IsDerived() ? InheritDurability(topic, wanted.Sources) : ApplyQueueReplication(topic);
+        var rules = TopicPolicies.RowOf(wanted.Kind);
         (string Key, string Value)[] settings =
         [
             .. wanted.Markers,
@@ -81,23 +81,10 @@ public sealed class ManagedTopics(
 
     private async Task<Fault?> AppendSourcesAsync(string topic, IReadOnlyList<string> sources)
     {
-        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
-        {
-            ResourceType = ConfigResource.TopicType,
-            ResourceName = topic,
-        };
-        change.Configs.Add(
-            new()
-            {
-                Name = RocketMqTopics.SourcesKey,
-                ConfigOperation = (sbyte)ConfigOperation.Append,
-                Value = string.Join(',', sources),
-            }
-        );
         try
         {
-            var result = (await controller.AlterConfigsAsync(new() { Resources = [change] })).Responses[0];
-            return result.ErrorCode == ErrorCode.None ? null : new(result.ErrorCode, result.ErrorMessage);
+            var change = new SettingChange(RocketMqTopics.SourcesKey, string.Join(',', sources), ConfigOperation.Append);
+            return await controller.ConfigureAsync([ConfigResource.Topic(topic)], [change]);
         }
         catch (Exception e) when (e.IsControllerFault())
         {
@@ -112,7 +99,7 @@ public sealed class ManagedTopics(
     }
 
     /// <summary>Sets the replication factor of a queue's topic, and returns its durability settings.</summary>
-    private IEnumerable<(string Key, string Value)> PlaceLikeTopology(CreateTopicsRequest.CreatableTopic topic)
+    private IEnumerable<(string Key, string Value)> ApplyQueueReplication(CreateTopicsRequest.CreatableTopic topic)
     {
         var (image, config) = (newest(), live.Current);
         var replicas = QueueResources.ReplicationFactorIn(image, config);
@@ -123,7 +110,7 @@ public sealed class ManagedTopics(
     }
 
     /// <summary>Gives a derived topic the highest replication factor of its sources, and returns the settings that it inherits.</summary>
-    private IEnumerable<(string Key, string Value)> PlaceLikeSources(CreateTopicsRequest.CreatableTopic topic, IReadOnlyList<string> names)
+    private IEnumerable<(string Key, string Value)> InheritDurability(CreateTopicsRequest.CreatableTopic topic, IReadOnlyList<string> names)
     {
         var image = newest();
         var sources = names.Select(image.FindTopic).OfType<TopicImage>().ToList();
@@ -133,7 +120,7 @@ public sealed class ManagedTopics(
         var highest = sources.Max(source => source.Partitions[0].ReplicationFactor);
         topic.ReplicationFactor = (short)Math.Max(highest, Math.Min(usual, image.Brokers.Count));
         topic.TargetReplicationFactor = short.CreateSaturating(usual);
-        // A follower may learn of a further source after its first message, so the topic never inherits async.
+        // Never inherit flush.policy=async: a follower may receive a durable source's message before the updated settings.
         return from setting in image.ConfigsOf(ConfigResource.Topic(first.Name))
             where InheritedKeys.Contains(setting.Key, StringComparer.Ordinal) && setting is not { Key: "flush.policy", Value: "async" }
             select (setting.Key, setting.Value);

@@ -42,7 +42,7 @@ public abstract class FeatureRuntime : ILinkHost
 
     public NodeServices Services => Host.Services;
 
-    public ClusterAccess Cluster { get; }
+    public ClusterLookup Cluster { get; }
 
     public NodeId Self => Host.Node.Self;
 

@@ -91,7 +91,7 @@ public static class TopicSettings
             SuspendsExpiry = isRestored,
             IsOfQueue = role.IsOfQueue,
             // The produce service checks the permission, and the record rule of an exchange recognizes decisions.
-            ProduceFault = role.KindRefuses(TopicOperation.Produce, Exemption.ClusterAction | Exemption.Decisions),
+            ProduceFault = role.KindRefuses(TopicOperation.Produce, Exemption.ClusterAction | Exemption.CommitOrCancel),
             RequiresClusterAction = role.Rules.RestrictionOf(TopicOperation.Produce) is { Exemption: Exemption.ClusterAction },
             Schemas = DemandOf(topic),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led

@@ -316,10 +316,7 @@ internal static class GroupsDeleteCommand
     }
 }
 
-/// <summary>
-/// <c>logctl groups pause</c> and <c>resume</c>: suspend and resume a group's consumption. The former names <c>hold</c> and <c>release</c>
-/// also work.
-/// </summary>
+/// <summary><c>logctl groups pause</c> and <c>resume</c>: suspend and resume a group's consumption.</summary>
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>

@@ -10,7 +10,7 @@ namespace LogCluster.Metadata.Controllers;
 /// Defines what each kind of topic permits and requires, for every protocol and tool. Callers consult it through a <see cref="TopicRole"/>,
 /// and <c>docs/reference/topics.md</c> is generated from it. The project's README lists the steps for a new kind.
 /// </summary>
-public static class TopicTable
+public static class TopicPolicies
 {
     private const int CheckIntervalMs = 30_000;
 
@@ -20,7 +20,7 @@ public static class TopicTable
         "{topic} is an exchange, which deletes its own records once they are delivered."
     );
 
-    private static readonly Restriction ExchangeAsQueue = new(BackQueue, PolicyViolation, "{topic} is an exchange.");
+    private static readonly Restriction ExchangeAsQueue = new(UseAsQueueTopic, PolicyViolation, "{topic} is an exchange.");
 
     private static readonly Restriction QueuePartitions = new(
         AddPartitions,
@@ -73,7 +73,7 @@ public static class TopicTable
             // Only the queue knows which messages are acknowledged.
             new(Trim, PolicyViolation, "{topic} belongs to an AMQP queue. Purge the queue instead.") { Exemption = Exemption.LostRecords },
             QueuePartitions,
-            new(BackQueue, PolicyViolation, "{topic} belongs to another queue, which trims it."),
+            new(UseAsQueueTopic, PolicyViolation, "{topic} belongs to another queue, which trims it."),
             QueueInRocketMq,
         ],
         RequiredSettings = [.. QueueSettings, ("retention.ms", "-1")],
@@ -99,7 +99,7 @@ public static class TopicTable
         [
             new(Produce, InvalidRecord, "{topic} accepts only the commit or cancellation of a message.")
             {
-                Exemption = Exemption.Decisions,
+                Exemption = Exemption.CommitOrCancel,
             },
             ExchangeTrim,
             RocketMqPartitions,
@@ -124,13 +124,17 @@ public static class TopicTable
     };
 
     /// <summary>Its consumers commit offsets and never delete records, so retention and trims apply as they do to its sources.</summary>
-    private static readonly TopicRules RocketMqRetry = new(TopicKind.RocketMqRetry, "RocketMQ retry topic", "retries with equal keys")
+    private static readonly TopicRules RocketMqRetry = new(
+        TopicKind.RocketMqRetry,
+        "RocketMQ retry topic",
+        "retries that have the same key"
+    )
     {
         Restrictions =
         [
             RocketMqPartitions,
             // Its permissions change with its sources, but queues repeat their checks only when the ACLs change.
-            new(BackQueue, PolicyViolation, "{topic} is managed for RocketMQ clients."),
+            new(UseAsQueueTopic, PolicyViolation, "{topic} is managed for RocketMQ clients."),
         ],
         RequiredSettings = [("cleanup.policy", "delete")],
     };
@@ -139,7 +143,7 @@ public static class TopicTable
     {
         Kind = TopicKind.RocketMqDeadLetters,
         Title = "RocketMQ dead-letter topic",
-        Contents = "dead letters with equal keys",
+        Contents = "dead letters that have the same key",
     };
 
     /// <summary>The partition enforces this restriction and <see cref="HiddenTrim"/> itself, under its lock.</summary>
@@ -219,7 +223,7 @@ public static class TopicTable
                     ? [new(Delete, topic.Rejection ?? PolicyViolation, message) { While = scope }]
                     : Array.Empty<Restriction>(),
                 .. Reject([ReceiveFromExchange, ReceiveDeadLetters], InvalidConfig, "'{topic}' is not the name of an ordinary topic."),
-                .. Reject([BackQueue, ServeRocketMq], TopicAuthorizationFailed, "{topic} is a system topic."),
+                .. Reject([UseAsQueueTopic, ServeRocketMq], TopicAuthorizationFailed, "{topic} is a system topic."),
                 .. Reject(topic.IsBackedUp ? [] : [BackUp], PolicyViolation, "A backup stores the state in {topic} instead of its log."),
             ],
             RequiredSettings = topic.RequiredSettings,
