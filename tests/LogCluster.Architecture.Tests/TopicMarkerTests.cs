@@ -29,8 +29,6 @@ public sealed class TopicMarkerTests
         "LogCluster.Standby/Following/IndexedPoint.cs",
         "LogCluster.Standby/Promoting/",
         "LogCluster.Admin/Exchanges/ExchangeClient.cs",
-        // An access check reads the sources to predict the decision of a node.
-        "LogCluster.Admin/Security/AclClient.cs",
         // An error message names the setting that lists the sources.
         "LogCluster.RocketMq/Clients/Request.cs",
     ];

@@ -79,7 +79,7 @@ public sealed class AclClient(Cluster cluster)
             policy = policy with { IsForAdministrator = tags.AsArray().Any(tag => (string?)tag == "administrator") };
         // The owner of an exchange may be a retry topic.
         string[] managed = OwnerOf(resource) is { } parent ? [parent.Type == ResourceType.Topic ? parent.Name : resource.Name] : [];
-        var sources = await new ConfigClient(cluster).ReadTopicsAsync(managed, RocketMqTopics.SourcesKey);
+        var classified = await new ConfigClient(cluster).ClassifyAsync(managed);
         var set = new AclSet(acls);
         var decision = DecideAt(caller.Host);
         var others = acls.Select(acl => acl.Host)
@@ -100,7 +100,7 @@ public sealed class AclClient(Cluster cluster)
         }
 
         IEnumerable<string> SourcesOf(Resource target) =>
-            RocketMqTopics.ParseSources(sources.FirstOrDefault(setting => setting.Topic == target.Name).Value);
+            classified.Find(topic => topic.Name == target.Name && topic.Kind != TopicKind.RocketMqDelay)?.Sources ?? [];
 
         static Resource? OwnerOf(Resource target) => target.Type == ResourceType.Topic ? RocketMqTopics.OwnerOf(target.Name) : null;
     }
