@@ -11,8 +11,8 @@ namespace LogCluster.Node.Controllers;
 
 /// <summary>
 /// Creates the topics that nodes manage for queues, delays, retries and dead letters. A feature describes a <see cref="ManagedTopic"/>, and
-/// this service adds the settings from the <see cref="TopicPolicies"/>, chooses the replication factor, and charges the mutation quota. Each
-/// change returns null once the local metadata contains it, and otherwise the error. Thread-safe.
+/// this service adds the settings from the <see cref="TopicPolicies"/>, chooses the replication factor, and charges the mutation quota.
+/// Each change returns null once the local metadata contains it, and otherwise the error. Thread-safe.
 /// </summary>
 /// <param name="newest">Returns the image that features see, which may be ahead of <see cref="MetadataCache.Current"/>.</param>
 public sealed class ManagedTopics(
