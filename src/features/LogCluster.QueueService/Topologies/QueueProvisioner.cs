@@ -9,7 +9,6 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Links;
-using LogCluster.Node.Modules;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
