@@ -358,6 +358,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
             await using var release = await Release.InstallAsync(chart, "earlier", 32150, []);
             using var load = await RecordLoad.StartAsync(release.Bootstrap, Topic);
             await load.WaitForProgressAsync();
+            var refusal = await release.FailToUpgradeAsync("--set", "networkPolicy.namespaces=null");
+            Assert.Contains("would block clients", refusal, StringComparison.Ordinal);
             await release.UpgradeAsync();
             await load.VerifyAsync();
         }
