@@ -123,7 +123,8 @@ internal sealed class KafkaApis(
             new ListConfigResourcesHandler(_metadata),
             .. SaslApis.All,
             .. new AclApis(controller, _metadata, services.Authorizer).Handlers,
-            .. new ScramApis(controller, _metadata).Handlers,
+            new DescribeUserScramCredentialsHandler(_metadata),
+            new AlterUserScramCredentialsHandler(controller, _metadata),
             .. new TokenApis(controller, _metadata, config, runtime.Time).Handlers,
             new AlterClientQuotasHandler(controller, _metadata),
         ];

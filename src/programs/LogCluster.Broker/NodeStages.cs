@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
@@ -205,8 +204,8 @@ internal sealed class NodeStages(
         var credentials = CredentialsImage.Empty;
         var metadata = new MetadataCache(settings.IsBroker ? (settings.Self, identity.IncarnationId) : null, platform.Time, Publish);
         platform.Authentication.Credentials = () => metadata.Credentials;
-        // Reading the cluster id requires authentication, but container images have a well-known one. The topic id is always random.
-        platform.Authentication.DecoySecret = () => $"{identity.ClusterId},{metadata.Current.FindTopic(SystemTopic.Offsets.Name)?.Id}";
+        // A directory id is random and lasting. Only those who may describe the cluster can read it, and they may list the users anyway.
+        platform.Authentication.DecoySecret = () => $"{metadata.Current.Brokers.Values.FirstOrDefault()?.LogDirectories.FirstOrDefault()}";
         return metadata;
 
         void Publish(MetadataImage image, IReadOnlyCollection<Uuid> touched)

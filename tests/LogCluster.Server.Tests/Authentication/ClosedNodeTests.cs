@@ -49,7 +49,7 @@ public sealed class ClosedNodeTests
     }
 
     [Fact]
-    public async Task The_SCRAM_challenge_of_an_unknown_user_resembles_a_real_one_and_survives_a_restart()
+    public async Task The_SCRAM_challenge_of_an_unknown_user_resembles_a_real_one_and_survives_the_first_group_and_a_restart()
     {
         var port = Ports.Free();
         await using var node = await StartAsync(port);
@@ -58,6 +58,18 @@ public sealed class ClosedNodeTests
         Assert.Equal("8192", iterations);
         Assert.NotEqual(salt, (await ChallengeAsync(port, "eve")).Salt);
 
+        string[] login =
+        [
+            "--user",
+            "alice",
+            "--sasl-mechanism",
+            "SCRAM-SHA-256",
+            "--password-file",
+            Path.Combine(node.DataDirectory, "pw"),
+        ];
+        await File.WriteAllTextAsync(login[^1], "secret");
+        await new Tool(Executables.Logctl, ["groups", "describe", "new", "-b", node.Bootstrap, .. login]).TryAsync();
+        await Wait.UntilAsync(() => Directory.Exists(Path.Combine(node.DataDirectory, "__consumer_offsets-0")));
         await node.KillAsync();
         await node.StartAgainAsync();
         Assert.Equal((salt, iterations), await ChallengeAsync(port, "mallory"));

@@ -70,6 +70,7 @@ public sealed class CredentialEndTests : IAsyncLifetime
         Assert.Equal(lasting.ToHashSet(), (await _admin.Acls.ListAsync(new())).ToHashSet());
         Assert.Equal("bob", Assert.Single(await _admin.Quotas.ListAsync()).Entity.User);
         Assert.False(await _admin.Users.OwnsTokensAsync("alice"));
+        await Wait.UntilAsync(() => _node.Lines.Any(line => line.Contains($"deleted the ACL: {Reads}", StringComparison.Ordinal)));
     }
 
     [Fact]
@@ -97,7 +98,12 @@ public sealed class CredentialEndTests : IAsyncLifetime
         Assert.Contains("would open a resource", refusal.Message, StringComparison.Ordinal);
 
         await _admin.Acls.AddAsync([Reads with { Principal = "User:bob", Name = "ord", Pattern = PatternType.Prefixed }]);
-        Assert.Single((await deletion.PlanAsync("alice")).Warnings.OfType<PlanWarning.AclDeleted>());
+        var plan = await deletion.PlanAsync("alice");
+
+        // The controller checks again, because another deletion may come between the plan and its execution.
+        await _admin.Acls.DeleteAsync([new(Name: "ord")]);
+        Assert.Equal(ErrorCode.PolicyViolation, (await Assert.ThrowsAsync<AdminException>(() => deletion.ApplyAsync(plan))).Error);
+        Assert.True((await _admin.Users.ListAsync()).Contains("alice"));
     }
 
     [Fact]

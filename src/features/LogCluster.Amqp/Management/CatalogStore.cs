@@ -52,8 +52,10 @@ internal sealed class CatalogStore(ApiCall call)
             .ToList();
         if (effective is [])
             return;
+        var before = Current;
         await WriteAsync(effective);
-        effective.ForEach(change => call.Permissions.Audit($"{change}"));
+        foreach (var change in effective)
+            call.Permissions.Audit(before.Find(change.Key)?.ShowValues() is [_, ..] former ? $"{change}, which was{former}" : $"{change}");
         await call.SpreadMetadataAsync();
     }
 

@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -60,6 +61,7 @@ internal sealed class MessageCalls(ApiCall call)
                 // The messages are sent before their settlement, so that a disconnect requeues them.
                 await rows.FlushAsync();
                 client.SettleAll(outcome);
+                call.Permissions.Audit($"removed {messages.Count} messages from {Destination.Describe("queue", queue, host)}");
             }
         });
         return rows.Complete();

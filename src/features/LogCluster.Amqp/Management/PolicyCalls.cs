@@ -80,11 +80,12 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
 
     public async Task<ManagementResponse> SetAsync(string host, string name, JsonInput json)
     {
-        var isNew = FindForChange(host, name) is null;
+        var former = FindForChange(host, name);
         var policy = Checked(host, name, json);
         await call.ChangeAsync(policy);
-        call.Permissions.Audit($"set the {(isOperator ? "operator " : "")}policy {RowOf(policy).ToJsonString()}");
-        return ManagementResponse.Stored(isNew);
+        var replaced = former is null ? "" : $", which was {RowOf(former).ToJsonString()}";
+        call.Permissions.Audit($"set the {(isOperator ? "operator " : "")}policy {RowOf(policy).ToJsonString()}{replaced}");
+        return ManagementResponse.Stored(isNew: former is null);
     }
 
     public async Task<ManagementResponse> DeleteAsync(string host, string name)

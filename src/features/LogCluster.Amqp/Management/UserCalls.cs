@@ -62,6 +62,8 @@ internal sealed class UserCalls(ApiCall call)
     {
         Users.RequireChange(user);
         _ = new LimitCalls(call, isOfUsers: true).Plan(user, json.Inner("limits"));
+        if (!Users.Exists(user) && Users.OwnsTokens(user))
+            throw AmqpException.Precondition($"the name '{user}' still owns delegation tokens, which would authenticate as the new user");
         if (json.Words("tags").Count > TagsMax)
             throw AmqpException.Precondition($"a user has at most {TagsMax} tags");
         if (call.Node.Runtime.Authentication.HasPlainUser(user) && (json.Find("password") ?? json.Find("password_hash")) is not null)

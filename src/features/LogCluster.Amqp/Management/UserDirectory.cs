@@ -115,11 +115,18 @@ internal sealed class UserDirectory(ApiCall call)
             throw AmqpException.Precondition($"'{user}' is not a valid user name");
     }
 
-    /// <summary>Returns whether a user has a password, and may change other users through its tag or its Kafka permissions.</summary>
-    public bool IsAdministrator(string user) =>
-        HasPassword(user)
-        && new Access(call.Node.Services.Authorizer, call.Request.Caller with { Principal = Principal.User(user) }, "AMQP") is var access
-        && (access.HasTag(AmqpAccess.Administrator) || access.Allows(AclOperation.Alter, Resource.Cluster));
+    /// <summary>
+    /// Returns whether a user could take over from the caller: it has a password, and may alter the cluster. The administrator tag suffices
+    /// if the caller has no more than that.
+    /// </summary>
+    public bool IsAdministrator(string user)
+    {
+        var access = new Access(call.Node.Services.Authorizer, call.Request.Caller with { Principal = Principal.User(user) }, "AMQP");
+        return HasPassword(user)
+            && (access.Allows(AclOperation.Alter, Resource.Cluster) || (!MayChangeAll && access.HasTag(AmqpAccess.Administrator)));
+    }
+
+    public bool OwnsTokens(string user) => TokensOf(user) is [_, ..];
 
     /// <summary>Sets passwords, and creates missing users. Each user may occur only once.</summary>
     public async Task SetPasswordsAsync(List<NewPassword> passwords)
@@ -175,10 +182,12 @@ internal sealed class UserDirectory(ApiCall call)
     /// <summary>Deletes a user's password and its <see cref="UserGrants"/>, which also closes the user's connections.</summary>
     public async Task DeletePasswordAsync(string user)
     {
+        var before = Image;
         foreach (var mechanism in ScramMechanism.All)
             await AlterAsync(new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }], IsForWholeUsers = true });
         await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Users.ContainsKey(user)));
-        call.Permissions.Audit($"deleted user/{user} with its tokens, quotas and ALLOW ACLs");
+        foreach (var change in AuditLog.DescribeUserDeletion(user, before))
+            call.Permissions.Audit(change);
     }
 
     /// <summary>Deletes a user's delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>

@@ -86,7 +86,7 @@ internal sealed class QueueOperations(ClientSession session)
         session.Permissions.RequireDiscarding(queue, session.Topology);
         await session.WaitForPublishesAsync(session.PublishesTo(queue));
         var counts = await CountAsync(queue, purges: true);
-        session.Permissions.Audit($"purged {queue}");
+        session.Permissions.Audit($"purged {queue} of {counts.Messages} messages");
         return counts.Messages;
     }
 
@@ -114,7 +114,7 @@ internal sealed class QueueOperations(ClientSession session)
             await session.FlushBeforeDeletionAsync(queue, queue);
         await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
         session.ExclusiveQueues.Remove(name);
-        session.Permissions.Audit($"deleted {queue}");
+        session.Permissions.Audit($"deleted {queue} with {counts.Messages} ready messages");
         return counts.Messages;
     }
 

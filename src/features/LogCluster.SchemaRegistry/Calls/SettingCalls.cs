@@ -52,7 +52,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
             return Put(IsMode ? ModeChange() : ConfigChange());
         if (isMissing)
             throw CallContext.NoSubject(_subject);
-        call.Write($"deleted {Name}", RegistryRecords.Tombstones(Stored?.Keys));
+        call.Write($"deleted {Name}, which was {Show().ToJsonString()}", RegistryRecords.Tombstones(Stored?.Keys));
         return Show();
     }
 
@@ -81,7 +81,10 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
             : new() { ["subject"] = _subject.Length == 0 ? null : _subject };
         foreach (var (name, member) in change)
             value[name == "compatibility" ? "compatibilityLevel" : name] = member?.DeepClone();
-        var (text, record) = ($"set {Name} to {change.ToJsonString()}", RegistryRecords.Of(type, _subject, value));
+        var (text, record) = (
+            $"set {Name} to {change.ToJsonString()}, which was {Show().ToJsonString()}",
+            RegistryRecords.Of(type, _subject, value)
+        );
         // A full registry must still be able to leave a mode that forbids deletes.
         if (Stored is null)
             call.Add(text, record);

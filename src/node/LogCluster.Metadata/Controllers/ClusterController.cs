@@ -205,7 +205,7 @@ public sealed class ClusterController : IStateMachine
         new(RoutePermissions.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));
 
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
-        ScramAlteration.Decide(Image, request);
+        ScramAlteration.Decide(Image, _state.Defaults.Config, request);
 
     /// <summary>Creates or revokes an access key, for a caller that a broker has authorized.</summary>
     public Decision<RpcResult<EmptyMessage>> StoreAccessKey(AccessKeyChange change, long wallClockMs) =>

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
@@ -15,7 +16,11 @@ internal static class ScramAlteration
 {
     private static readonly Fault Twice = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
-    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(MetadataImage image, AlterUserScramCredentialsRequest request)
+    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(
+        MetadataImage image,
+        NodeConfig config,
+        AlterUserScramCredentialsRequest request
+    )
     {
         var response = new AlterUserScramCredentialsResponse();
         var records = new List<IMetadataRecord>();
@@ -27,7 +32,8 @@ internal static class ScramAlteration
             var allowedCount = request.IsForWholeUsers ? ofUser.DistinctBy(change => change.Mechanism).Count() : 1;
             var fault = image.Require(MetadataVersions.Scram, "SCRAM")
                 ?? ofUser.Take(allowedCount).Select(change => change.Fault).FirstOrDefault(found => found is not null)
-                ?? (ofUser.Skip(allowedCount).Any() ? Twice : null);
+                ?? (ofUser.Skip(allowedCount).Any() ? Twice : null)
+                ?? (request.IsForWholeUsers && ofUser.First().IsDeletion ? FindOpenedResource(image, config, ofUser.Key, records) : null);
             if (fault is null)
             {
                 List<IMetadataRecord> own = [.. ofUser.Select(change => change.Record).OfType<IMetadataRecord>()];
@@ -45,6 +51,18 @@ internal static class ScramAlteration
         }
 
         return new(response, records);
+    }
+
+    /// <summary>Rejects the deletion of a resource's last ACL. Tools check this too, but two concurrent deletions would both pass.</summary>
+    /// <param name="earlier">The records of the request's earlier users.</param>
+    private static Fault? FindOpenedResource(MetadataImage image, NodeConfig config, string user, List<IMetadataRecord> earlier)
+    {
+        if (!config.AllowEveryoneIfNoAclFound)
+            return null;
+        var acls = earlier.Aggregate(image.Acls, (sum, record) => sum.With(record));
+        return UserGrants.FindSoleProtection(user, [.. acls.ById.Values]) is { } sole
+            ? new(ErrorCode.PolicyViolation, $"Deleting the ACL '{sole}' would open its resource to everyone")
+            : null;
     }
 
     /// <summary>
@@ -97,7 +115,10 @@ internal static class ScramAlteration
         bool mayBeMissing
     )
     {
-        var (change, mechanism) = (new Change(deletion.Name, deletion.Mechanism), ScramMechanism.Find(deletion.Mechanism));
+        var (change, mechanism) = (
+            new Change(deletion.Name, deletion.Mechanism) { IsDeletion = true },
+            ScramMechanism.Find(deletion.Mechanism)
+        );
         if (FaultOf(deletion.Name, mechanism) is { } fault)
             return change with { Fault = fault };
         if (image.Find(deletion.Name, mechanism!) is not null)
@@ -150,5 +171,8 @@ internal static class ScramAlteration
     private static Fault Unacceptable(string message) => new(ErrorCode.UnacceptableCredential, message);
 
     /// <summary>One entry of a request. It has neither a fault nor a record if the metadata is already as requested.</summary>
-    private sealed record Change(string User, sbyte Mechanism, Fault? Fault = null, IMetadataRecord? Record = null);
+    private sealed record Change(string User, sbyte Mechanism, Fault? Fault = null, IMetadataRecord? Record = null)
+    {
+        public bool IsDeletion { get; init; }
+    }
 }

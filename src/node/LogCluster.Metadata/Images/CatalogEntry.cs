@@ -80,13 +80,19 @@ public sealed class CatalogEntry(CatalogKey key, params IReadOnlyList<string> va
     public override string ToString()
     {
         var subject = string.Join(", ", new[] { key.User, key.VirtualHost, key.Name }.Where(part => part.Length > 0));
+        return $"{(IsRemoval ? "deleted" : "set")} the {AclWords.Of(key.Kind)} ({subject}){ShowValues()}";
+    }
+
+    /// <summary>Lists the values that are no secret, each after a space.</summary>
+    public string ShowValues()
+    {
         var shown = values.Select(
             (value, index) =>
                 key.Kind is CatalogKind.Permission or CatalogKind.TopicPermission ? $" {AclWords.Of((PermissionKind)index)}='{value}'"
                 : key.Kind is CatalogKind.Tags or CatalogKind.Limit ? $" {value}"
                 : ""
         );
-        return $"{(IsRemoval ? "deleted" : "set")} the {AclWords.Of(key.Kind)} ({subject}){string.Concat(shown)}";
+        return string.Concat(shown);
     }
 
     private string Expand(string pattern) =>

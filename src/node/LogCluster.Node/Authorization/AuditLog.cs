@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
@@ -27,6 +28,16 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
     private readonly LogRateLimiter<(string Exchange, string Id)> _cancellations = new(UsersMax, DenialsPerUserMax, time, (count, user) =>
         LogManyCancellations(logger, count, user)
     );
+
+    /// <summary>Describes the deletion of a user, and of each ACL and quota that it had in an earlier image.</summary>
+    public static IEnumerable<string> DescribeUserDeletion(string user, MetadataImage before) =>
+        [
+            $"deleted user/{user}",
+            .. from acl in before.Acls.ById.Values where UserGrants.Includes(user, acl) select $"deleted the ACL: {acl}",
+            .. from quota in before.Quotas.All
+            where UserGrants.Includes(user, quota)
+            select $"removed {quota.Key} of {quota.Entity}, which was {quota.Rate}",
+        ];
 
     /// <summary>Logs cancelled messages. Applications may cancel thousands per second, so these lines are limited like denials.</summary>
     public void Cancelled(Sender sender, string exchange, List<string> messageIds)

@@ -1,38 +1,38 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Security;
 
-/// <summary>
-/// Handles AlterUserScramCredentials and DescribeUserScramCredentials 0 (KIP-554). Responses wait until this node has applied the change.
-/// </summary>
-public sealed class ScramApis(ControllerClient controller, MetadataCache metadata)
+/// <summary>Handles AlterUserScramCredentials 0 (KIP-554), and responds once this node has applied the change.</summary>
+public sealed class AlterUserScramCredentialsHandler(ControllerClient controller, MetadataCache metadata)
+    : ApiHandler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>
 {
-    public IReadOnlyList<IApiHandler> Handlers =>
-        [
-            new DescribeUserScramCredentialsHandler(metadata),
-            new ControllerHandler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
-                AclOperation.Alter,
-                AlterAsync,
-                Reject
-            )
-            {
-                Changes = (request, response) =>
-                    Made(request, response).Select(change => Describe(change, request.IsForWholeUsers)).Distinct(StringComparer.Ordinal),
-            },
-        ];
+    protected override Admission Authorize(AlterUserScramCredentialsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Reject(request, fault));
 
-    private async Task<AlterUserScramCredentialsResponse> AlterAsync(AlterUserScramCredentialsRequest request, ClientCall call)
+    protected override async ValueTask<AlterUserScramCredentialsResponse?> HandleAsync(
+        AlterUserScramCredentialsRequest request,
+        RequestContext context
+    )
     {
-        var response = await controller.AlterCredentialsAsync(request, call);
-        var made = Made(request, response);
-        await metadata.WaitUntilAsync(image => made.TrueForAll(change => IsApplied(change, image.Credentials)));
-        return response;
+        var before = metadata.Current;
+        try
+        {
+            var response = await controller.AlterCredentialsAsync(request, context.Call);
+            var made = Made(request, response);
+            context.Audit(made.SelectMany(change => Describe(change, request.IsForWholeUsers, before)).Distinct(StringComparer.Ordinal));
+            await metadata.WaitUntilAsync(image => made.TrueForAll(change => IsApplied(change, image.Credentials)));
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return Reject(request, ControllerFaults.Of(e));
+        }
     }
 
     private static bool IsApplied(Change change, CredentialsImage credentials) =>
@@ -40,10 +40,10 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
             ? change.Upsertion is { } wanted && (wanted.Salt.Span.SequenceEqual(stored.Salt) || credentials.HasPasswordOf(wanted))
             : change.Upsertion is null;
 
-    private static string Describe(Change change, bool isForWholeUser) =>
-        change.Upsertion is not null ? $"set the {change.Mechanism!.Name} password of user/{change.User}"
-        : isForWholeUser ? $"deleted user/{change.User} with its tokens, quotas and ALLOW ACLs"
-        : $"deleted the {change.Mechanism!.Name} password of user/{change.User}";
+    private static IEnumerable<string> Describe(Change change, bool isForWholeUser, MetadataImage before) =>
+        change.Upsertion is null && isForWholeUser
+            ? AuditLog.DescribeUserDeletion(change.User, before)
+            : [$"{(change.Upsertion is null ? "deleted" : "set")} the {change.Mechanism!.Name} password of user/{change.User}"];
 
     private static IEnumerable<Change> Wanted(AlterUserScramCredentialsRequest request) =>
         request
