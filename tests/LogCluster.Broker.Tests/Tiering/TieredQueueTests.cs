@@ -173,7 +173,7 @@ public sealed class TieredQueueTests : IDisposable
         _node.Configure(ConfigResource.TopicType, QueueTopic, ("remote.log.delete.on.disable", "true"));
         var refused = _node.TryConfigure(ConfigResource.TopicType, QueueTopic, TieringKey, "false");
         Assert.Equal(ErrorCode.InvalidConfig, refused.ErrorCode);
-        Assert.Contains("would lose its messages in tiered storage", refused.ErrorMessage, StringComparison.Ordinal);
+        Assert.Contains("would lose the messages of its AMQP queue in tiered storage", refused.ErrorMessage, StringComparison.Ordinal);
 
         _node.Configure(ConfigResource.TopicType, QueueTopic, ("local.retention.ms", "-2"), ("remote.log.copy.disable", "true"));
         _node.Wait(10);
