@@ -272,15 +272,15 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     }
 
     [Fact]
-    public async Task A_connection_outlasts_a_new_password_but_not_its_user_even_if_the_name_is_reused_at_once()
+    public async Task A_connection_outlasts_a_repeated_credential_but_not_its_user_even_if_the_name_is_reused_at_once()
     {
         using var admin = await ConnectAsync(node.Ssl, ByCertificate);
         await AlterAsync(Creation(salt: 1));
         using var dave = await LogInAsync();
-        await AlterAsync(Creation(salt: 2));
+        await AlterAsync(Creation(salt: 1));
         await GuardedListener.AskAsync(dave);
         await AlterAsync(new() { Deletions = [new() { Name = "dave", Mechanism = ScramMechanism.Sha512.Code }] });
-        await AlterAsync(Creation(salt: 3));
+        await AlterAsync(Creation(salt: 2));
         using var namesake = await LogInAsync();
         await Assert.ThrowsAnyAsync<IOException>(() => GuardedListener.AskAsync(dave));
         await GuardedListener.AskAsync(namesake);

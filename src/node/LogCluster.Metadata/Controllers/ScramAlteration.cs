@@ -53,7 +53,7 @@ internal static class ScramAlteration
         return new(response, records);
     }
 
-    /// <summary>Rejects the deletion of a resource's last ACL. Tools check this too, but two concurrent deletions would both pass.</summary>
+    /// <summary>Rejects the deletion of a resource's last ACL. Two concurrent deletions would both pass the check in a tool.</summary>
     /// <param name="earlier">The records of the request's earlier users.</param>
     private static Fault? FindOpenedResource(MetadataImage image, NodeConfig config, string user, List<IMetadataRecord> earlier)
     {
