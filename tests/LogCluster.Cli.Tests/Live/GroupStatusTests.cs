@@ -117,7 +117,8 @@ public sealed class GroupStatusTests
             },
             timeout: Wait.LongTimeout
         );
-        await logctl.LinesAsync("produce slow -p 0", "sleep12000\nnext");
+        // The hang spans several windows, so that a busy machine cannot miss it, but ends before the session timeout of kafkajs.
+        await logctl.LinesAsync("produce slow -p 0", "sleep25000\nnext");
         await Wait.ForAsync(ConditionAsync, condition => condition == "Stuck");
 
         async Task<long> CommittedAsync() => (await admin.Commits.FetchAsync("slow")).Values.Sum(commit => commit.Offset);
