@@ -212,6 +212,7 @@ internal static class AcceptedDifferences
             "after a failover such a request is valid, but its lock is gone"
         ),
         new(ApiKey.ShareFetch, "nothing is left", "Responses", "we list each partition that the request names"),
+        new(ApiKey.DescribeUserScramCredentials, "", "].Salt", "a tagged field of our own lets a tool set an unchanged password again"),
         new(ApiKey.DescribeShareGroupOffsets, "", "Notes", "a tagged field of our own counts the records by state"),
         .. from api in new[] { ApiKey.ReadShareGroupState, ApiKey.ReadShareGroupStateSummary }
         select new Rule(api, "", "].Notes", "our leaders load a new state before the first fetch, and add a tagged field of our own"),
