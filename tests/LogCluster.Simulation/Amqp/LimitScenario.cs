@@ -34,8 +34,8 @@ public static class LimitScenario
             ["ends-a-delay-early"] = new() { Injected = [new AmqpFailpoints { WaitsForDueTime = false }] },
             ["redelivers-without-the-flag"] = new() { Injected = [new FlagsNothingInherited()] },
             ["delivers-beyond-the-stored-mark"] = new() { Injected = [new IgnoresMarks()] },
-            ["loses-dead-letters-at-a-fail-over"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLetters = false }] },
-            ["doubles-dead-letters-at-a-fail-over"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLettersIdempotently = false }] },
+            ["loses-dead-letters-at-a-failover"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLetters = false }] },
+            ["doubles-dead-letters-at-a-failover"] = new() { Injected = [new AmqpFailpoints { RepeatsDeadLettersIdempotently = false }] },
         };
 
     /// <param name="bug">A name from <see cref="Bugs"/>; null injects no bug.</param>
