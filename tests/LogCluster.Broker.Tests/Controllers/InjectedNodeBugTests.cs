@@ -42,6 +42,10 @@ public sealed class InjectedNodeBugTests
         AssertCaught(new() { DefersUnknownProducers = false }, () => new OvertakingTests().The_first_batch_is_at_the_former_leader(0));
 
     [Fact]
+    public void A_sequence_error_behind_a_rejected_batch_is_caught() =>
+        AssertCaught(new() { DefersSequenceGaps = false }, new OvertakingTests().A_full_disk_causes_no_sequence_error);
+
+    [Fact]
     public void A_crashed_replica_that_truncates_the_intact_one_is_caught() =>
         AssertCaught(new() { DistrustsCrashedLogs = false }, () =>
             new LostTailTests().A_replica_that_lost_its_tail_waits_for_the_other("async")

@@ -46,6 +46,28 @@ public sealed class OvertakingTests
         });
     }
 
+    /// <summary>After a sequence error, librdkafka would resend batch 0 with a new epoch, unless it was acknowledged.</summary>
+    [Fact]
+    public void A_full_disk_causes_no_sequence_error()
+    {
+        using var trial = new Trial([1], []);
+        var faults = trial.Machine.Disk.Faults;
+        trial.Cluster.Run(1, async connection =>
+        {
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, 0));
+            faults.Full = path => path.StartsWith(Trial.LogPath, StringComparison.Ordinal);
+            Assert.Equal(ErrorCode.KafkaStorageError, await SendAsync(connection, 1));
+            faults.Full = null;
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, 2));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, 0));
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, 3));
+            for (var sequence = 1; sequence <= 3; sequence++)
+                Assert.Equal(ErrorCode.None, await SendAsync(connection, sequence));
+
+            Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, await SendAsync(connection, 5));
+        });
+    }
+
     /// <param name="first">Above 0, the producer's state has expired, or its topic was created again.</param>
     [Theory]
     [InlineData(0)]

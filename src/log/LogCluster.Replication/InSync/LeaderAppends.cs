@@ -10,16 +10,10 @@ namespace LogCluster.Replication.InSync;
 /// </summary>
 public sealed class LeaderAppends
 {
-    /// <summary>The time within which all in-flight batches of a producer are expected to arrive.</summary>
-    private static readonly TimeSpan InFlightTimeMax = TimeSpan.FromSeconds(5);
-
     private static readonly TimeSpan LocalFlushWaitMin = TimeSpan.FromSeconds(3);
 
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
-
-    /// <summary>When a batch was last rejected with a temporary error; <see cref="long.MinValue"/> if none was.</summary>
-    private long _postponedAt = long.MinValue;
 
     internal LeaderAppends(Partition partition, ReplicationContext context) => (_partition, _context) = (partition, context);
 
@@ -68,9 +62,9 @@ public sealed class LeaderAppends
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
         if (_partition.Leader is not { } leader || !_partition.Settings.IsInService)
-            return Postpone(NoLeader);
+            return ProduceResult.Refused(NoLeader);
         if (acks == -1 && !HasEnoughReplicas(leader, leader.InSync.Members.Length))
-            return Postpone(ErrorCode.NotEnoughReplicas);
+            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas);
         if (_partition.Log.IsFailed)
         {
             _partition.Faults.ReportFailure();
@@ -165,8 +159,6 @@ public sealed class LeaderAppends
             batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null,
             deferred
         );
-        if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
-            return ProduceResult.Deferred;
         if (appended.Error == ErrorCode.RecordListTooLarge && FindOriginal(batch.Bytes.Span, epoch) is { } original)
             return original;
         if (!appended.Succeeded)
@@ -184,22 +176,6 @@ public sealed class LeaderAppends
             LeaderEpoch = epoch,
         };
     }
-
-    private ProduceResult Postpone(ErrorCode error)
-    {
-        Volatile.Write(ref _postponedAt, _context.Time.GetTimestamp());
-        return ProduceResult.Refused(error);
-    }
-
-    /// <summary>
-    /// Returns whether an out-of-order batch may follow a batch that was just rejected with a temporary error. This happens when a node
-    /// becomes leader between two retried batches. After a sequence error, librdkafka bumps its epoch, and duplicates the first batch if
-    /// the log already contains it. The second batch therefore gets a retriable error instead.
-    /// </summary>
-    private bool MayFollowPostponed(in RecordBatchHeader batch) =>
-        Volatile.Read(ref _postponedAt) is var postponedAt and not long.MinValue
-        && _context.Time.GetElapsedTime(postponedAt) < InFlightTimeMax
-        && _partition.Log.FindProducer(batch.ProducerId) is not null;
 
     /// <summary>Creates the transaction verification callback in a separate method, so that other batches allocate no closure.</summary>
     private Func<ErrorCode> VerificationOf(RecordBatchHeader batch, VerificationGuard? verified) => () => Verify(batch, verified);

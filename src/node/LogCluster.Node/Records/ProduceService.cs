@@ -225,20 +225,19 @@ public sealed class ProduceService(
         return true;
     }
 
-    /// <summary>Appends a client's batch unless it would overtake a rejected batch. Nodes order their own batches.</summary>
+    /// <summary>Appends a batch unless it would overtake a rejected batch. Nodes order the first batches of their own producers.</summary>
     private ProduceResult? AppendInOrder(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
-        if (!call.IsOfClient)
-            return Append(call, batch, partition, transaction);
         var hadOtherLeader =
             partition is { Leadership.Epoch.Value: > 0 } && node.Partitions.BrokerCount > 1 && node.Failpoints.DefersUnknownProducers;
-        if (_rejected.Defer(batch, partition, hadOtherLeader) is { } deferred && node.Failpoints.DefersOvertakingBatches)
+        if (call.IsOfClient && _rejected.Defer(batch, partition, hadOtherLeader) is { } deferred && node.Failpoints.DefersOvertakingBatches)
             return deferred;
-        var result = Append(call, batch, partition, transaction);
-        // A partition that has begun to verify a transaction awaits the retry itself.
+        if (Append(call, batch, partition, transaction) is not { } result)
+            return null;
+        if (result.Error == ErrorCode.OutOfOrderSequenceNumber && _rejected.FollowsRejection(batch) && node.Failpoints.DefersSequenceGaps)
+            return ProduceResult.Deferred;
         var isAwaited = partition is not null && transaction?.VerificationOf(partition.TopicPartition) is not null;
-        if (result is not null && !isAwaited)
-            _rejected.OnResult(batch, partition, result.Error);
+        _rejected.OnResult(batch, partition, result.Error, isAwaited);
         return result;
     }
 

@@ -7,12 +7,16 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// Prevents pipelined batches from overtaking the rejected first batch of an idempotent producer. A log accepts any sequence from an
+/// Prevents pipelined batches from overtaking a rejected batch of an idempotent producer. A log accepts any sequence from an
 /// unknown producer, whose state may have expired. If it appended the second batch, every retry of the first would be out of order. The
 /// node therefore remembers the earliest rejected batch, even if the partition does not exist yet, and defers later ones. Thread-safe.
 /// <para>
 /// The first batch may also be at a former leader. An unknown producer that starts after sequence 0 is therefore deferred once. Producers
 /// retry in sequence order, so the retry of that batch proves that no earlier batch is outstanding.
+/// </para>
+/// <para>
+/// The log itself rejects a known producer's batch that follows a rejected one, but with a sequence error. librdkafka would then bump its
+/// epoch, and resend all unacknowledged batches, including those that the log contains. That batch is therefore deferred too.
 /// </para>
 /// </summary>
 internal sealed class RejectedBatches(TimeProvider time)
@@ -53,16 +57,28 @@ internal sealed class RejectedBatches(TimeProvider time)
         return partition.IsLeader ? ProduceResult.Deferred : ProduceResult.Refused(ErrorCode.NotLeaderOrFollower);
     }
 
+    /// <summary>Returns whether a batch follows a rejected batch of its producer, which explains a gap in the sequence.</summary>
+    public bool FollowsRejection(ProducedBatch batch) =>
+        HasEntries()
+        && TryRead(batch, out var key, out var sequence)
+        && Find(key) is { } earliest
+        && ProducerSequence.IsAfter(sequence, earliest.Sequence);
+
     /// <summary>Records the outcome of a batch that was not deferred.</summary>
-    public void OnResult(ProducedBatch batch, Partition? partition, ErrorCode error)
+    /// <param name="isAwaited">Whether the partition is verifying the batch's transaction, and itself awaits a first batch's retry.</param>
+    public void OnResult(ProducedBatch batch, Partition? partition, ErrorCode error, bool isAwaited = false)
     {
-        // The Java producer splits an oversized batch, and retries its sequences.
-        var isRetried = error.IsRetriable() || error == ErrorCode.MessageTooLarge;
-        if ((!isRetried && !HasEntries()) || !TryRead(batch, out var key, out var sequence))
+        var isOversized = error == ErrorCode.MessageTooLarge;
+        if (!(error.IsRetriable() || isOversized || HasEntries()) || !TryRead(batch, out var key, out var sequence))
             return;
-        if (isRetried && (partition is not { IsClosed: false } || partition.Log.FindProducer(key.ProducerId) is null))
+        var isKnown = partition is { IsClosed: false } && partition.Log.FindProducer(key.ProducerId) is not null;
+        if (isAwaited && !isKnown)
+            return;
+        // The Java producer splits an oversized batch, and retries its sequences.
+        if (error.IsRetriable() || (isOversized && !isKnown))
             Add(key, sequence);
-        else if (Find(key) is not null)
+        // The retry of an earlier batch does not close the gap.
+        else if (Find(key) is { } earliest && !(isKnown && ProducerSequence.IsAfter(earliest.Sequence, sequence)))
             _rejections.TryRemove(key, out _);
     }
 

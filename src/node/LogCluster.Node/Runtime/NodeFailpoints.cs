@@ -19,6 +19,9 @@ public sealed record NodeFailpoints
     /// <summary>Defers an unknown producer's batch once. Otherwise it overtakes a first batch that a former leader rejects.</summary>
     public bool DefersUnknownProducers { get; init; } = true;
 
+    /// <summary>Defers a known producer's batch behind a rejected one. Otherwise librdkafka bumps its epoch, and duplicates.</summary>
+    public bool DefersSequenceGaps { get; init; } = true;
+
     /// <summary>Waits for the other replicas if a crashed log may lack records. Otherwise it truncates the replica that has them.</summary>
     public bool DistrustsCrashedLogs { get; init; } = true;
 
