@@ -70,6 +70,24 @@ public sealed class PartitionTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
+    public async Task An_offset_lookup_waits_for_the_flush_of_a_single_replica_after_a_crash()
+    {
+        var log = _directory.GetOrCreate(new TopicPartition("t", 0), new Uuid(3), LogConfig.Default, 0);
+        log.AppendAsLeader(Batch("a", "b"), new LeaderEpoch(3), AppendOrigin.Client, 0);
+        log.Config = LogConfig.Default with { FlushesInGroups = true };
+        var context = new ReplicationContext(Self, TimeProvider.System, new ReferenceController(Self));
+        var partition = new Partition(new Uuid(3), log, PartitionSettings.Default, Leadership(epoch: 4), context);
+
+        var lookup = partition.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false).AsTask();
+        Assert.False(lookup.IsCompleted);
+        log.Flush();
+        log.Journal.Synced!();
+
+        var (error, latest) = await lookup;
+        Assert.Equal((ErrorCode.None, 2), (error, latest?.Offset));
+    }
+
+    [Fact]
     public async Task A_single_replica_commits_what_it_appends()
     {
         var partition = Lead(epoch: 4);

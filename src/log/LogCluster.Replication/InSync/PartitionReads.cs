@@ -13,6 +13,9 @@ namespace LogCluster.Replication.InSync;
 /// <summary>Serves a partition's reads and offset lookups for consumers and followers. Thread-safe; log reads take no lock.</summary>
 public sealed class PartitionReads
 {
+    /// <summary>How long an offset lookup waits for the flush of the records that crash recovery found.</summary>
+    private static readonly TimeSpan RecoveryFlushWaitMax = TimeSpan.FromSeconds(10);
+
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
     private StandbyHold? _standbyHold;
@@ -224,7 +227,8 @@ public sealed class PartitionReads
     /// Finds the first record at or after a time, or an offset of <see cref="OffsetQuery"/>. A consumer sees records below the high
     /// watermark, with <paramref name="readCommitted"/> below the last stable offset; a replica sees the whole log. Null when there is no
     /// such record. OFFSET_NOT_AVAILABLE from a new leader that does not know yet how far the log is committed (KIP-207). Throws
-    /// <see cref="IOException"/>. Only a search in the object store waits, and can be cancelled.
+    /// <see cref="IOException"/>. A search in the object store waits, and can be cancelled. After a crash, the only replica of a partition
+    /// waits for the flush of its recovered records, because librdkafka does not retry OFFSET_NOT_AVAILABLE.
     /// </summary>
     public async ValueTask<(ErrorCode Error, FoundRecord? Found)> FindOffsetAsync(
         long timestamp,
@@ -236,6 +240,15 @@ public sealed class PartitionReads
     {
         if (_partition.Settings.IsHidden && !forReplica)
             return (ErrorCode.NotLeaderOrFollower, null);
+        if (!forReplica && _partition.Leader is { ReplicaCount: 1 } sole && sole.EpochStartOffset > _partition.HighWatermark.Current)
+        {
+            if (!_partition.TryWaitForCommit(sole.Epoch, sole.EpochStartOffset, RecoveryFlushWaitMax, out var flushed))
+                return (ErrorCode.NotLeaderOrFollower, null);
+            await flushed;
+            if (_partition.Leader?.Epoch != sole.Epoch)
+                return (ErrorCode.NotLeaderOrFollower, null);
+        }
+
         var highWatermark = _partition.HighWatermark.Current;
         var limit =
             forReplica ? Log.LogEndOffset
