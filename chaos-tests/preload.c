@@ -37,6 +37,9 @@ __attribute__((constructor)) static void map_switches(void) {
 static int disk_fault(void) {
   while (switches->is_stalled) usleep(10000);
   if (!switches->error) return 0;
+  /* A repeated call succeeds. */
+  static __thread int was_interrupted;
+  if (switches->error == EINTR && (was_interrupted = !was_interrupted) == 0) return 0;
   errno = (int)switches->error;
   return -1;
 }

@@ -10,8 +10,7 @@ using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging.Abstractions;
 
 // Runs a real node with a bug, to show that the chaos tests notice it. usage: LogCluster.BuggyNode [--set KEY=VALUE]...
-// CHAOS_BUG names the bug: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
-// skips-the-flush.
+// CHAOS_BUG names the bug: one of the simulator's for clusters or for limits of queues, or one for AMQP or the disk below.
 var bug = Environment.GetEnvironmentVariable("CHAOS_BUG");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
 if (
@@ -35,8 +34,12 @@ var amqp = bug switch
     _ => null,
 };
 var queueProbe = amqp is not null ? new() { Injected = [amqp] } : LimitScenario.Probes.GetValueOrDefault(bug ?? "");
-var skipsFlush = bug == "skips-the-flush";
-IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
+IDisk disk = bug switch
+{
+    "skips-the-flush" => new SkipsFlush(new PosixDisk()),
+    "fails-an-interrupted-flush" => new FailsInterruptedFlush(new PosixDisk()),
+    _ => new PosixDisk(),
+};
 var node = new BrokerNode(
     config,
     disk,
@@ -47,7 +50,7 @@ var node = new BrokerNode(
     null
 )
 {
-    Probe = queueProbe ?? ClusterBugList.Find(skipsFlush ? null : bug).Probe(config.NodeId.Value),
+    Probe = queueProbe ?? ClusterBugList.Find(disk is PosixDisk ? bug : null).Probe(config.NodeId.Value),
 };
 
 // Without a clean stop every trial would fail, whether it notices the bug or not.

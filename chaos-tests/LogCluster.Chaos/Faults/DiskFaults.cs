@@ -16,6 +16,16 @@ internal static class DiskFaults
     public static Fault Stall(Node node, TimeSpan duration) =>
         Switch("stalled disk", node, duration, () => node.Faults.StallDisk(true), () => node.Faults.StallDisk(false));
 
+    /// <summary>Every second write and flush returns EINTR, which must have no effect.</summary>
+    public static Fault Interrupt(Node node, TimeSpan duration) =>
+        Switch(
+            "interrupted disk calls",
+            node,
+            duration,
+            () => node.Faults.FailDisk(PreloadedFaults.Interrupted),
+            () => node.Faults.FailDisk(0)
+        );
+
     /// <summary>
     /// Writes and flushes fail. The node may end, because its metadata log is on the same disk. It is replaced by a start with a repaired
     /// disk.

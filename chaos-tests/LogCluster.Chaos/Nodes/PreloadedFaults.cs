@@ -8,6 +8,7 @@ namespace LogCluster.Chaos.Nodes;
 /// </summary>
 internal sealed partial class PreloadedFaults
 {
+    public const int Interrupted = 4;
     public const int InputOutputError = 5;
     public const int ReadOnlyFileSystem = 30;
 
@@ -32,7 +33,7 @@ internal sealed partial class PreloadedFaults
     /// <summary>Writes and flushes wait until the disk is no longer stalled.</summary>
     public void StallDisk(bool isStalled) => Set(1, isStalled ? 1 : 0);
 
-    /// <summary>Writes and flushes fail with this error number; 0 ends that.</summary>
+    /// <summary>Writes and flushes fail with this error number; 0 ends that. <see cref="Interrupted"/> fails every second call.</summary>
     public void FailDisk(int error) => Set(2, error);
 
     private void Set(int index, long value)

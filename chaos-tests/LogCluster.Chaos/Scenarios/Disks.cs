@@ -6,7 +6,8 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal sealed class Disks : Scenario
 {
-    public override string Summary => "The disk of a node is full, stalls, becomes read-only or fails, while others are sound.";
+    public override string Summary =>
+        "The disk of a node is full, stalls, becomes read-only, fails or returns EINTR, while others are sound.";
 
     public override DiskKind Storage => DiskKind.Small;
 
@@ -17,5 +18,6 @@ internal sealed class Disks : Scenario
         yield return DiskFaults.Stall(Leader(), random.Seconds(3, 6));
         yield return DiskFaults.Fail(Leader(), PreloadedFaults.ReadOnlyFileSystem, random.Seconds(1, 5));
         yield return DiskFaults.Fail(random.Any(cluster.Nodes), PreloadedFaults.InputOutputError, random.Seconds(1, 5));
+        yield return DiskFaults.Interrupt(Leader(), random.Seconds(2, 4));
     }
 }
