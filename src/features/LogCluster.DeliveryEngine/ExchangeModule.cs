@@ -23,7 +23,8 @@ public sealed class ExchangeModule : INodeModule, IRecordRules
         var services = host.Services;
         host.Node.RecordRules.Register(this);
         services.ForwardingBacklog.Register(exchanges);
-        services.BrokerCalls.Add(RpcCalls.DescribeExchange, new DescribeExchangeHandler(services.Partitions, exchanges.Led).HandleAsync);
+        var describer = new DescribeExchangeHandler(services.Partitions, exchanges.Led, services.InvalidRecords);
+        services.BrokerCalls.Add(RpcCalls.DescribeExchange, describer.HandleAsync);
     }
 
     public IRecordRule? RuleOf(TopicImage topic, TopicConfigs configs, OwnerImage owners) => InstructionReader.For(topic, configs, owners);

@@ -42,6 +42,7 @@ public static class EventIds
     public const int RabbitMetricsStarted = 1044;
     public const int RabbitMetricsFailed = 1045;
     public const int ZooKeeperIgnored = 1046;
+    public const int RecordsInvalid = 1047;
     public const int RegistryStarted = 1050;
     public const int RegistryFailed = 1051;
     public const int SchemaRecordsSkipped = 1052;

@@ -33,6 +33,7 @@ public sealed class ExchangeTests : IDisposable
     [Theory]
     [InlineData("", 7)]
     [InlineData("x-delay-ms=1500", 1.5)]
+    [InlineData("x-delay-ms=1499.01", 1.5)]
     [InlineData("x-delay-level=4", 30)]
     [InlineData("x-delay-ms=1 x-deliver-at=MS", 20)]
     [InlineData("x-deliver-at=ISO", 20)]

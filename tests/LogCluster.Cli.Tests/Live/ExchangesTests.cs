@@ -28,6 +28,21 @@ public sealed class ExchangesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
+    public async Task An_invalid_delay_is_explained_and_a_fraction_is_accepted()
+    {
+        var topic = await live.NewTopicAsync();
+        await Logctl.LinesAsync($"exchanges create --for {topic}");
+        await Logctl.LinesAsync($"produce {topic}.delayed --header x-delay-ms=20.5", "fraction");
+        Assert.Equal(["fraction"], await Logctl.LinesAsync($"consume {topic} --follow --count 1"));
+        Assert.DoesNotContain("rejection", (await Logctl.RunAsync($"exchanges describe {topic}.delayed")).Output, StringComparison.Ordinal);
+
+        (await Logctl.RunAsync($"produce {topic}.delayed --header x-delay-ms=soon", "never")).EndedWith(1);
+
+        var described = await Logctl.RunAsync($"exchanges describe {topic}.delayed");
+        Assert.Contains("header x-delay-ms is 'soon'", described.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task An_unroutable_message_is_reported_and_redriven()
     {
         var (topic, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());

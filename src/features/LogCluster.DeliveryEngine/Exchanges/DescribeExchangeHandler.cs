@@ -9,7 +9,7 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>Serves DescribeExchange: the message counts, wait reasons and pending messages of exchange partitions. Thread-safe.</summary>
-public sealed class DescribeExchangeHandler(PartitionFinder finder, ExchangeTable exchanges)
+public sealed class DescribeExchangeHandler(PartitionFinder finder, ExchangeTable exchanges, InvalidRecords invalid)
 {
     /// <summary>The maximum number of pending messages in one response.</summary>
     private const int ListedMax = 100_000;
@@ -33,6 +33,9 @@ public sealed class DescribeExchangeHandler(PartitionFinder finder, ExchangeTabl
                     : null;
             if (error == ErrorCode.None && report is null)
                 error = ErrorCode.NotLeaderOrFollower;
+            // The reason may quote a header, so it requires READ.
+            if (report is not null && !wantsCounts && invalid.LastOf(partition!) is { } rejection)
+                (report.RejectedAtMs, report.RejectionReason) = (rejection.TimeMs, rejection.Reason);
             response.Partitions.Add(
                 new()
                 {

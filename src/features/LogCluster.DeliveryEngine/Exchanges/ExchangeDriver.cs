@@ -107,7 +107,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
             {
                 if (_exchange is { } exchange)
                     return Report(exchange, pendingMax, id);
-                return _lastReport.WaitReasons.Count > 0 ? _lastReport : null;
+                // The caller may change the report, so it gets a copy.
+                return _lastReport is { WaitReasons.Count: > 0 } last
+                    ? VersionPrefix.DecodeRecord<ExchangeReport>(VersionPrefix.Encode(last), out _)
+                    : null;
             }
             catch (IOException)
             {

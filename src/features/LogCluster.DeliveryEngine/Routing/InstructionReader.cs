@@ -103,6 +103,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
                 fault = $"only the cluster may set the header {QueueHeaders.Relay}";
             if (fault is null && settings.IsManaged && !writer.IsNode && (batch.Header.IsTransactional || !IsDecision(message)))
                 fault = "it serves RocketMQ clients, and accepts only the commit or cancellation of a half message, outside a transaction";
+            if (fault is null && writer.MayRollBack && message.Headers.Exists(HasFractionalDelay))
+                fault = $"a fraction in header {QueueHeaders.DelayMs} requires a finalized upgrade, so run logctl cluster finalize";
             hasCron |= message.Cron is not null;
             if (fault is not null)
                 return new(index, $"Exchange {exchange} rejects record {index}: {fault}.");
@@ -272,12 +274,21 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         var isNumber = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number <= TimeMsMax;
         return header.Name switch
         {
-            QueueHeaders.DelayMs when isNumber => After(appendedMs, number),
+            QueueHeaders.DelayMs when DelayOf(text) is { } delayMs => After(appendedMs, delayMs),
             QueueHeaders.DelayLevel when isNumber && number is >= 1 and <= 18 => After(appendedMs, LevelSeconds[number - 1] * 1_000L),
             QueueHeaders.DeliverAt => isNumber ? number : TimeOf(text),
             _ => null,
         };
     }
+
+    /// <summary>Parses a delay in milliseconds. A fraction is rounded up, so that the message is never early.</summary>
+    private static long? DelayOf(string text) =>
+        decimal.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var delayMs) && delayMs <= TimeMsMax
+            ? (long)Math.Ceiling(delayMs)
+            : null;
+
+    private static bool HasFractionalDelay(ExchangeMessage.Header header) =>
+        header is { Name: QueueHeaders.DelayMs, Value: { } value } && value.Span.Contains((byte)'.');
 
     private static long? TimeOf(string text) =>
         text is [_, _, _, _, '-', _, _, '-', _, _, 'T', ..]

@@ -97,6 +97,9 @@ public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLo
 {
     /// <summary>Receives the ids of the pending messages that the batch cancels, for the audit log; null if none is written.</summary>
     public List<string>? CancelledIds { get; init; }
+
+    /// <summary>Whether a node of the previous release may still read the batch, because the upgrade is not finalized.</summary>
+    public bool MayRollBack { get; init; }
 }
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>

@@ -63,7 +63,8 @@ public sealed class NodeServices
         };
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         var headroom = new DiskHeadroom(node.Partitions, ForwardingBacklog, runtime.Logging.Of(LogArea.Storage));
-        Produce = new(context, transactions.Verifier, new(metadata, Partitions, runtime), headroom, node.Live, SchemaGuard);
+        InvalidRecords = new(runtime.Logging.Of(LogArea.Network), runtime.Time);
+        Produce = new(context, transactions.Verifier, new(metadata, Partitions, runtime), headroom, InvalidRecords, node.Live, SchemaGuard);
         Records = context;
         Owners = new(context);
         DeletionSurvey = new(node, context.Readers, groups, Controller, metadata);
@@ -125,6 +126,8 @@ public sealed class NodeServices
     public TrafficHistory Traffic { get; }
 
     public ProduceService Produce { get; }
+
+    public InvalidRecords InvalidRecords { get; }
 
     public FetchService Fetch { get; }
 

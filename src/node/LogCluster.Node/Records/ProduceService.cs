@@ -31,6 +31,7 @@ public sealed class ProduceService(
     PartitionVerifier verifier,
     ProducerLimits limits,
     DiskHeadroom headroom,
+    InvalidRecords invalid,
     LiveConfig config,
     ExtensionPoint<ISchemaGuard> schemas
 )
@@ -218,7 +219,12 @@ public sealed class ProduceService(
         batch.Result = result;
         node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
         if (result.Error != ErrorCode.None)
+        {
+            if (call is { IsOfClient: true, Sender: { } sender } && partition is not null)
+                invalid.Report(partition, sender, result);
             return true;
+        }
+
         node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length, call.StartedAt);
         if (!partition!.Producing.MayAcknowledge(result, call.Acks))
             (call.Pending ??= []).Add((partition, batch));
@@ -287,6 +293,7 @@ public sealed class ProduceService(
                 {
                     Deferred = batch.Deferred,
                     CancelledIds = cancelledIds,
+                    MayRollBack = partition.Settings.Rule is not null && !node.Partitions.IsFinalizedAt(ReleaseLevel.V013),
                 },
                 check
             );

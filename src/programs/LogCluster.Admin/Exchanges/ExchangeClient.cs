@@ -146,6 +146,9 @@ public sealed class ExchangeClient(AdminClient admin)
         {
             OwnerlessCrons = reports.Sum(report => report.OwnerlessCrons),
             WaitReasons = [.. reports.SelectMany(WaitReason.AllOf).Distinct()],
+            LastRejection = reports.MaxBy(report => report.RejectedAtMs) is { RejectionReason.Length: > 0 } last
+                ? new(last.RejectedAtMs, last.RejectionReason)
+                : null,
         };
     }
 
@@ -246,6 +249,10 @@ public sealed record ExchangeStatus(
     /// <summary>The <see cref="Obstacles"/> with their codes.</summary>
     [JsonIgnore]
     public List<WaitReason> WaitReasons { get; internal init; } = [];
+
+    /// <summary>The last record that the exchange has rejected since its leaders started; null if there is none.</summary>
+    [JsonIgnore]
+    public RecordRejection? LastRejection { get; internal init; }
 
     /// <summary>The number of recurring cron messages that have no owner for the authorizer to check.</summary>
     internal long OwnerlessCrons { get; init; }

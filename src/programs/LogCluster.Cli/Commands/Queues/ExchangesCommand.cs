@@ -127,6 +127,8 @@ internal static class ExchangesCommand
                         declared?.Bindings.Select(binding => $"{binding.Target}:{binding.Key}".TrimEnd(':')).ToList() ?? topic?.Bindings,
                         status?.Obstacles
                     );
+                    if (status?.LastRejection is { } last && rows is TableRowWriter table)
+                        table.WriteBelow([$"Last rejection, at {TimeText.ToIso(last.TimeMs)}:", last.Reason]);
                 }
             }));
     }
