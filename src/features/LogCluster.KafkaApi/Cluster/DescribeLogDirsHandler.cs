@@ -127,7 +127,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             IsRefetching = partition.Faults.RequiresRefetch,
             WasTruncated = partition.Log.RecoveryReport.WasTruncated,
             EndOffset = isLeaderless ? partition.Log.LogEndOffset : -1,
-            LatestEpoch = isLeaderless ? partition.Log.LeaderEpochs.Latest.Value : -1,
+            LatestEpoch = isLeaderless ? partition.Log.ConfirmedEpoch.Value : -1,
             IsIntact = isLeaderless && ReplicaIntegrity.IsIntact(partition, directory),
             RemoteBytes = tier?.RemoteBytes ?? -1,
             UncopiedBytes = tier?.UncopiedBytes ?? 0,

@@ -100,6 +100,7 @@ internal sealed class DirectoryLogs
                 HasLogStartOffset = Checkpoints.LogStartOffsetOf(partition) is not null,
                 IsLogStartOffsetLost = partition != MetadataPartition && Checkpoints.CorruptFiles.Contains(OffsetCheckpoint.LogStartFile),
                 MayBeTiered = HasBucket && partition != MetadataPartition,
+                HasDurableEpochs = partition == MetadataPartition,
                 RecoveryPoint = Checkpoints.RecoveryPointOf(partition),
                 HighWatermark = Checkpoints.HighWatermarks.GetValueOrDefault(partition),
                 CompactedOffset = Checkpoints.CompactedOffsetOf(partition),

@@ -143,7 +143,7 @@ internal sealed class JournalReplay(
                 pieces.RemoveAt(pieces.Count - 1);
         }
 
-        if (entry.LengthBytes > 0 && entry.End > log.LogEndOffset)
+        if (entry.LengthBytes > 0 && entry.End > (log.RecoveryReport.UnconfirmedEpoch?.Batch.BaseOffset ?? log.LogEndOffset))
             pieces.Add(new Piece(handle, entry));
     }
 
@@ -155,6 +155,7 @@ internal sealed class JournalReplay(
         log.Truncation.CheckpointStale = null;
         try
         {
+            ConfirmLastEpoch(log, pieces);
             RestoreAll(log, pieces);
             if (log.LogStartOffset < startOffset)
             {
@@ -174,6 +175,26 @@ internal sealed class JournalReplay(
         {
             log.Truncation.CheckpointStale = writeCheckpoints;
         }
+    }
+
+    /// <summary>
+    /// Compares an unconfirmed last batch with its journal entry, whose checksum covers the leader epoch. If the epochs differ, the batch
+    /// is truncated, and then replayed.
+    /// </summary>
+    private void ConfirmLastEpoch(PartitionLog log, List<Piece> pieces)
+    {
+        if (
+            log.RecoveryReport.UnconfirmedEpoch is not { Batch: var last }
+            || pieces.Find(piece => piece.From <= last.BaseOffset && piece.End >= last.NextOffset) is not { } covering
+            || FindMissing(covering.Read(new byte[covering.LengthBytes]).Span, last.BaseOffset, covering.End) is not var (copy, _)
+            || (copy.BaseOffset, copy.Crc) != (last.BaseOffset, last.Crc)
+        )
+            return;
+        log.RecoveryReport.UnconfirmedEpoch = null;
+        if (copy.LeaderEpoch == last.LeaderEpoch)
+            return;
+        log.TruncateTo(last.BaseOffset, wallClockMs);
+        log.RecoveryReport.HeadersCorrected++;
     }
 
     private void RestoreAll(PartitionLog log, List<Piece> pieces)

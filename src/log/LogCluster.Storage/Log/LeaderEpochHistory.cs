@@ -35,6 +35,9 @@ public sealed class LeaderEpochHistory
     /// </summary>
     internal bool IsDurable { get; set; }
 
+    /// <inheritdoc cref="LogOpenOptions.HasDurableEpochs"/>
+    internal bool IsAlwaysDurable { get; init; }
+
     /// <summary>The leader epochs and their start offsets, in ascending order.</summary>
     public IReadOnlyList<EpochStart> Entries => _entries;
 
@@ -191,7 +194,7 @@ public sealed class LeaderEpochHistory
     {
         try
         {
-            LeaderEpochCheckpoint.Write(_disk, _directory, entries, IsDurable);
+            LeaderEpochCheckpoint.Write(_disk, _directory, entries, IsDurable || IsAlwaysDurable);
             (_isUnflushed, _isEndUnwritten, _isStale) = (true, false, false);
         }
         catch (IOException fault) when (_mayStayStale && !DeviceFault.Is(fault))

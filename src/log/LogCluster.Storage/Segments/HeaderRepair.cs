@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Numerics;
 using System.Runtime.InteropServices;
 using LogCluster.Storage.Checkpoints;
 
@@ -13,12 +14,14 @@ public static class HeaderRepair
     /// <summary>Finds the header corrections that a segment file needs. Compaction gaps and torn writes need none.</summary>
     /// <param name="endOffset">Where the next segment starts; null for the last one.</param>
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
+    /// <param name="bound">The highest epoch that the segment's last batch can have, if that is known.</param>
     public static IReadOnlyList<HeaderChange> Find(
         IDiskFile file,
         int sizeBytes,
         long baseOffset,
         long? endOffset,
-        IReadOnlyList<EpochStart> epochs
+        IReadOnlyList<EpochStart> epochs,
+        EpochBound? bound = null
     )
     {
         var changes = new List<HeaderChange>();
@@ -34,9 +37,10 @@ public static class HeaderRepair
                 : null;
             var offset = end + batch.LastOffsetDelta + 1 == nextOffset ? end : batch.BaseOffset;
             var epoch =
-                isBatch && before is { } first
-                    ? EpochBetween(first, walker.Current.LeaderEpoch, batch.LeaderEpoch, offset, epochs)
-                    : batch.LeaderEpoch;
+                isBatch && before is { } first ? EpochBetween(first, walker.Current.LeaderEpoch, batch.LeaderEpoch, offset, epochs)
+                : (isBatch ? walker.Current.LeaderEpoch : bound?.At(offset)) is { } max
+                    ? EpochAtEdge(before, max, batch.LeaderEpoch, offset, epochs)
+                : batch.LeaderEpoch;
             if (offset != batch.BaseOffset || epoch != batch.LeaderEpoch)
                 changes.Add(new HeaderChange(position, batch.BaseOffset, offset, batch.LeaderEpoch, epoch));
             (end, before) = (offset + batch.LastOffsetDelta + 1, epoch);
@@ -65,6 +69,22 @@ public static class HeaderRepair
         return known >= first && known <= last ? known : first;
     }
 
+    /// <summary>
+    /// Returns the epoch of a segment's first or last batch. With only one neighbour, the epoch history must explain the difference by one
+    /// flipped bit.
+    /// </summary>
+    private static LeaderEpoch EpochAtEdge(
+        LeaderEpoch? min,
+        LeaderEpoch max,
+        LeaderEpoch found,
+        long offset,
+        IReadOnlyList<EpochStart> epochs
+    )
+    {
+        var known = epochs.LastOrDefault(entry => entry.StartOffset <= offset, new EpochStart(found, 0)).Epoch;
+        return found > max && known <= max && known >= (min ?? known) && BitOperations.IsPow2(found.Value ^ known.Value) ? known : found;
+    }
+
     /// <summary>Writes the changes and makes them durable. The file must have no readers meanwhile.</summary>
     public static void Apply(IDiskFile file, IReadOnlyList<HeaderChange> changes)
     {
@@ -81,6 +101,14 @@ public static class HeaderRepair
 
         file.Flush();
     }
+}
+
+/// <summary>The highest leader epoch that the batches below an offset can have.</summary>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct EpochBound(LeaderEpoch Max, long EndOffset)
+{
+    /// <summary>Returns the highest epoch of a batch at this offset; null if it may have any.</summary>
+    public LeaderEpoch? At(long offset) => offset < EndOffset ? Max : null;
 }
 
 /// <summary>A batch header correction: the file position, and the found and correct values of the base offset and leader epoch.</summary>

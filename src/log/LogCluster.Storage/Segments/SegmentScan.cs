@@ -20,6 +20,9 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
 
     public int HeadersCorrected { get; private set; }
 
+    /// <summary>The highest epoch that the segment's last batch can have, if that is known.</summary>
+    public EpochBound? EpochBound { get; init; }
+
     /// <summary>Scans the segment, repairs corrupt batch headers where possible, and passes each valid batch to <c>use</c>.</summary>
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
     /// <param name="use">Called with the reader positioned at each valid batch.</param>
@@ -27,7 +30,8 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
     {
         if (TryReadToEnd(use, areHeadersCorrected: false))
             return;
-        var changes = HeaderRepair.Find(segment.File, fileBytes, segment.BaseOffset, nextBase == long.MaxValue ? null : nextBase, epochs);
+        long? endOffset = nextBase == long.MaxValue ? null : nextBase;
+        var changes = HeaderRepair.Find(segment.File, fileBytes, segment.BaseOffset, endOffset, epochs, EpochBound);
         HeaderRepair.Apply(segment.File, changes);
         HeadersCorrected = changes.Count;
         TryReadToEnd(use, areHeadersCorrected: true);
@@ -52,7 +56,7 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
     private BatchNeighbours NeighboursOf(BatchReader reader)
     {
         var next = reader.PeekNext();
-        return new(EndOffset, _epoch, next?.BaseOffset ?? nextBase, next?.LeaderEpoch);
+        return new(EndOffset, _epoch, next?.BaseOffset ?? nextBase, next?.LeaderEpoch ?? EpochBound?.At(EndOffset));
     }
 
     private bool IsSound(BatchReader reader) =>

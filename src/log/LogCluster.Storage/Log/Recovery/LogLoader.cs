@@ -27,6 +27,7 @@ internal sealed class LogLoader
     private readonly TransactionIndexChecksums _transactionIndexChecksums;
     private readonly GaplessRange _gapless;
     private readonly LeaderEpochHistory _epochs;
+    private readonly EpochEvidence _epochEvidence;
     private bool _epochsLost;
 
     /// <summary>The start of the oldest stored leader epoch, which follows the log start offset; null if the log has no epochs.</summary>
@@ -59,7 +60,13 @@ internal sealed class LogLoader
         _haveEpochsChecksum = epochs is not null && LeaderEpochCheckpoint.HasChecksum(epochsText!);
         if (options.IsLogStartOffsetLost && _haveEpochsChecksum && _epochsStartOffset is { } startOffset)
             _options = options with { LogStartOffset = startOffset, HasLogStartOffset = options.MayBeTiered };
-        _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []) { IsDurable = options.MayBeTiered };
+        _epochs = new LeaderEpochHistory(disk, directory, epochs ?? [])
+        {
+            IsDurable = options.MayBeTiered,
+            IsAlwaysDurable = options.HasDurableEpochs,
+        };
+        var completeEndOffset = options.HasDurableEpochs ? long.MaxValue : options.RecoveryPoint;
+        _epochEvidence = new(_epochs.Latest, _haveEpochsChecksum ? completeEndOffset : 0);
         _epochsLost = epochs is null;
     }
 
@@ -107,6 +114,8 @@ internal sealed class LogLoader
         else if (!_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && oldest.StartOffset > localStartOffset)
             RestoreFirstEpochs(segments, oldest, localStartOffset);
         _epochs.TrimTo(logStartOffset, logEndOffset);
+        if (_epochEvidence.Unconfirmed is { Batch: var last } && last.NextOffset == logEndOffset && last.BaseOffset >= logStartOffset)
+            _report.UnconfirmedEpoch = _epochEvidence.Unconfirmed;
         // A crash may bring back snapshots that were deleted together with truncated records.
         _snapshots.DeleteAbove(_recoveredFrom is null ? logEndOffset : segments[^1].BaseOffset);
         ReplayProducers(segments, logEndOffset);
@@ -376,7 +385,10 @@ internal sealed class LogLoader
         var hadTransactionIndex = segment.Transactions.Exists;
         segment.Transactions.StartRebuild();
         segment.StartIndexes();
-        var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
+        var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate)
+        {
+            EpochBound = _epochEvidence.BoundBefore(segments.ElementAtOrDefault(index + 1)),
+        };
         var hasDamagedBatch = false;
         scan.Run(_epochs.Entries, reader =>
         {
@@ -391,6 +403,7 @@ internal sealed class LogLoader
             segment.AddToIndexes(reader.Header);
             ProducerReplay.Apply(_producers, segment, reader, _options.WallClockMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
+            _epochEvidence.Add(reader.Header);
         });
         var endOffset = scan.EndOffset;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && !MayHaveGapBefore(nextBase);

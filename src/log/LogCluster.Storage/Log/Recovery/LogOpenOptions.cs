@@ -21,6 +21,12 @@ public readonly record struct LogOpenOptions
     /// </summary>
     public bool MayBeTiered { get; init; }
 
+    /// <summary>
+    /// True if the log flushes each new leader epoch before its first batch, so that recovery can verify the epoch of every batch. That
+    /// costs two flushes per leader change, so only the metadata log does it.
+    /// </summary>
+    public bool HasDurableEpochs { get; init; }
+
     /// <summary>The offset below which the log was durable. Crash recovery starts at the segment that contains it.</summary>
     public long RecoveryPoint { get; init; }
 

@@ -50,6 +50,9 @@ public sealed record LogRecoveryReport
     /// <summary>The number of batches whose corrupt base offset or leader epoch was restored from the adjacent batches.</summary>
     public int HeadersCorrected { get; internal set; }
 
+    /// <summary>The last batch, if neither the checkpoint nor the journal confirms its leader epoch; otherwise null.</summary>
+    internal UnconfirmedEpoch? UnconfirmedEpoch { get; set; }
+
     /// <summary>The transactions whose outcome could not be recovered; null if there are none.</summary>
     internal UnknownOutcomes? UnknownOutcomes { get; set; }
 
