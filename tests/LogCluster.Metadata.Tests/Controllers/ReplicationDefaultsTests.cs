@@ -99,6 +99,27 @@ public sealed class ReplicationDefaultsTests
         Assert.Equal(3, ReplicasOf("t"));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Growth_continues_on_other_brokers_if_a_new_broker_never_returns(bool isUnregistered)
+    {
+        Create(1);
+        CreateTopic("t", partitions: 2);
+        Join(2);
+        _cluster.Fence(2);
+        if (isUnregistered)
+            _cluster.Run(_cluster.Controller.UnregisterBroker(new() { BrokerId = 2 }));
+        Pass();
+        Join(3, 4);
+        CatchUp();
+        CatchUp();
+        Assert.All(Image.Topics["t"].Partitions.Values, partition =>
+            Assert.Equal([1, 3, 4], partition.InSyncReplicas.Select(replica => replica.Value).Order())
+        );
+        Assert.Equal(3, ReplicasOf("t"));
+    }
+
     [Fact]
     public void A_cancelled_growth_does_not_start_again()
     {

@@ -38,6 +38,8 @@ internal sealed class ReplicaGrowth(ControllerState state)
             return [];
         foreach (var broker in _image.Brokers.Values.Where(AcceptsReplicas))
             _loads[broker.Id] = state.Index.InSyncCountOf(broker.Id);
+        foreach (var key in state.Index.Moving.TakeWhile(_ => _records.Count < GrowingMax))
+            ReplaceStoppedBrokers(_image.FindTopic(key.TopicId)!, key.Partition);
         var free = GrowingMax - state.Index.Moving.Count(key => IsCopying(_image.FindTopic(key.TopicId)!.Partitions[key.Partition]));
         foreach (var (topic, index, target) in SystemCandidates().Concat(UserCandidates()))
         {
@@ -109,6 +111,40 @@ internal sealed class ReplicaGrowth(ControllerState state)
         _records.Add(change);
         if (index == 0 && partition is { TargetReplicationFactor: 0, Replicas.Length: < 3 })
             RemoveGeneratedMinimum(topic);
+    }
+
+    /// <summary>
+    /// Replaces the brokers that have stopped before they completed their copy, because they may never return. Without a replacement, the
+    /// partition waits for such a broker until it is unregistered.
+    /// </summary>
+    private void ReplaceStoppedBrokers(TopicImage topic, int index)
+    {
+        var partition = topic.Partitions[index];
+        if (partition is not { IsGrowing: true, RemovingReplicas.IsEmpty: true } || !_view.IsActive(partition.Leader))
+            return;
+        var (replicas, adding) = (partition.Replicas.ToList(), partition.AddingReplicas.ToList());
+        var incomplete = partition.AddingReplicas.Except(partition.InSyncReplicas).Except(partition.EligibleLeaderReplicas);
+        foreach (var stopped in incomplete.Where(broker => !_view.IsActive(broker)))
+        {
+            if (NextBrokerFor(replicas) is { } replacement)
+            {
+                replicas.Add(replacement);
+                adding.Add(replacement);
+                _loads[replacement]++;
+            }
+            else if (_image.Brokers.ContainsKey(stopped))
+            {
+                continue;
+            }
+
+            replicas.Remove(stopped);
+            adding.Remove(stopped);
+        }
+
+        if (!adding.SequenceEqual(partition.AddingReplicas))
+            _records.Add(
+                new PartitionChangeBuilder(_view, topic, index, partition) { Replicas = replicas, AddingReplicas = adding }.Build()!
+            );
     }
 
     /// <summary>Chooses the broker with the fewest replicas in the least used rack; null if every broker has a replica.</summary>
