@@ -165,6 +165,20 @@ public sealed class ForwardingTests
         });
     }
 
+    [Fact]
+    public void Two_batches_for_one_partition_get_their_own_results()
+    {
+        using var trial = new Trial([1, 2], [], ("max.message.bytes", "1000"));
+        trial.Cluster.Run(1, async producer =>
+        {
+            await trial.LeadAsync(2, 1);
+            var request = Request(Batches.OfSize(2_000));
+            request.TopicData[0].PartitionData.AddRange(Request(Batches.Of("a")).TopicData[0].PartitionData);
+            var results = (await producer.CallAsync(request, KafkaJsVersion)).Responses.SelectMany(topic => topic.PartitionResponses);
+            Assert.Equal([ErrorCode.MessageTooLarge, ErrorCode.None], results.Select(result => result.ErrorCode));
+        });
+    }
+
     private static async Task<ProduceResponse.PartitionProduceResponse> SendAsync(
         TestConnection producer,
         byte[]? batch = null,

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
@@ -149,14 +150,18 @@ public sealed class ProduceForwarder(NodeId self, RecordContext node, NodeReplic
     /// <summary>Sets the results of the batches that one leader has received. Returns those that require a retry.</summary>
     private async Task<List<CopiedBatch>> ReceiveAsync(List<RoutedCopy> sent, Task<BrokerResponse<ProduceResponse>> pending)
     {
-        var results = new Dictionary<TopicPartition, ProduceResult>();
+        // A request may have several batches for one partition. Their results have the same order.
+        var results = new Dictionary<TopicPartition, Queue<ProduceResult>>();
         try
         {
             using var response = await pending;
             foreach (var topic in response.Body.Responses)
             {
                 foreach (var partition in topic.PartitionResponses)
-                    results[new(topic.Name, partition.Index)] = ResultOf(partition);
+                {
+                    var id = new TopicPartition(topic.Name, partition.Index);
+                    (CollectionsMarshal.GetValueRefOrAddDefault(results, id, out _) ??= []).Enqueue(ResultOf(partition));
+                }
             }
         }
         catch (IOException)
@@ -167,8 +172,9 @@ public sealed class ProduceForwarder(NodeId self, RecordContext node, NodeReplic
         var failed = new List<CopiedBatch>();
         foreach (var (copy, route) in sent)
         {
-            var result = results.GetValueOrDefault(new(copy.Batch.Topic.Name, copy.Batch.Partition))
-                ?? ProduceResult.Refused(ErrorCode.NotEnoughReplicasAfterAppend);
+            var result = results.GetValueOrDefault(new(copy.Batch.Topic.Name, copy.Batch.Partition)) is { Count: > 0 } ordered
+                ? ordered.Dequeue()
+                : ProduceResult.Refused(ErrorCode.NotEnoughReplicasAfterAppend);
             route.IsConfirmed = result.Error == ErrorCode.None;
             // A Kafka leader checks the permissions of this node. Its denial says nothing about the client, which must retry there.
             if (result.Error is ErrorCode.TopicAuthorizationFailed or ErrorCode.TransactionalIdAuthorizationFailed)
