@@ -221,6 +221,7 @@ internal sealed class BrokerService : IDisposable
                     : "for an active controller that could let other brokers take over",
                 new Duration(hasController ? ControlledShutdownMax : BrokerLifecycle.SilenceMax)
             );
+        await _replicas.Replication.PrepareHandoverAsync(_replicas.Partitions.All);
         await _lifecycle.LeaveAsync(ControlledShutdownMax);
         if (_runtime.Failpoints.DrainsProducers)
             await DrainProducersAsync();

@@ -76,6 +76,16 @@ public sealed class InjectedNodeBugTests
             new GatewayFaultTests().Listings_fail_while_a_coordinator_partition_is_offline
         );
 
+    [Theory]
+    [InlineData("shutdown")]
+    [InlineData("election")]
+    [InlineData("reassignment")]
+    public void A_handover_without_replication_is_caught(string change) =>
+        AssertFails<XunitException>(
+            probe => probe with { Replication = context => context with { Rules = new HastyHandover() } },
+            () => new HandoverTests().The_successor_has_every_acknowledged_record(change)
+        );
+
     [Fact]
     public void A_trim_that_waits_for_a_stalled_high_watermark_is_caught() =>
         AssertFails<Admin.Connections.AdminException>(
@@ -95,6 +105,11 @@ public sealed class InjectedNodeBugTests
     {
         using var injection = new ProbeOverride(inject);
         Assert.ThrowsAny<TException>(test);
+    }
+
+    private sealed class HastyHandover : InSyncRules
+    {
+        public override bool ReplicatesBeforeHandover => false;
     }
 
     private sealed class NeverStalled : InSyncRules

@@ -23,6 +23,9 @@ internal class InSyncRules : DivergenceRules
 {
     public static readonly InSyncRules Default = new();
 
+    /// <summary>Whether acks=1 waits for the followers before a planned leader change. Otherwise the successor discards records.</summary>
+    public virtual bool ReplicatesBeforeHandover => true;
+
     /// <summary>Returns <c>min.insync.replicas</c>, capped at the replica count. A higher minimum would prevent every commit.</summary>
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);
 

@@ -12,6 +12,9 @@ public sealed class LeaderAppends
 {
     private static readonly TimeSpan LocalFlushWaitMin = TimeSpan.FromSeconds(3);
 
+    /// <summary>How long acks=1 waits for the followers before a planned leader change. A stalled follower must not stop the producer.</summary>
+    private static readonly TimeSpan HandoverWaitMax = TimeSpan.FromMilliseconds(500);
+
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
 
@@ -22,6 +25,20 @@ public sealed class LeaderAppends
 
     private bool HasEnoughReplicas(InSyncLeader leader, int inSyncCount) =>
         inSyncCount >= _context.Rules.EffectiveMinInSync(_partition.Settings.MinInSyncReplicas, leader.ReplicaCount);
+
+    /// <summary>
+    /// Whether a planned election may soon replace this leader: its broker is stopping, a reassignment removes it, or the preferred leader
+    /// is in sync. Its successor would discard the records that it lacks, so acks=1 then also waits for the followers.
+    /// </summary>
+    private bool ExpectsHandover =>
+        _partition is { LeadsOthers: true, Leadership: { Replicas: [var preferred, ..] } placed }
+        && (
+            _context.Brokers.IsLeaving
+            || placed.RemovingReplicas.Contains(_context.Self)
+            || (preferred != _context.Self && placed.InSyncReplicas.Contains(preferred))
+        )
+        && HasEnoughInSync
+        && _context.Rules.ReplicatesBeforeHandover;
 
     private ErrorCode NoLeader => _partition.IsOffline ? ErrorCode.KafkaStorageError : ErrorCode.NotLeaderOrFollower;
 
@@ -262,13 +279,13 @@ public sealed class LeaderAppends
         acks switch
         {
             -1 => IsCommitted(appended),
-            1 => _partition.Log.Journal.AcknowledgeableOffset > appended.LastOffset,
+            1 => ExpectsHandover ? IsCommitted(appended) : _partition.Log.Journal.AcknowledgeableOffset > appended.LastOffset,
             _ => true,
         };
 
     /// <summary>
-    /// Waits until the append satisfies <c>acks</c>. With acks=1, it waits only under <c>flush.policy=group</c>, for the local flush.
-    /// Returns the errors of <see cref="WaitForReplicasAsync"/>.
+    /// Waits until the append satisfies <c>acks</c>. With acks=1, it waits for the local flush under <c>flush.policy=group</c>, and
+    /// briefly for the followers before a planned leader change. Returns the errors of <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout)
     {
@@ -282,10 +299,24 @@ public sealed class LeaderAppends
     {
         return await _partition.WaitUntilSyncedAsync(appended.LastOffset + 1, timeout) switch
         {
-            WaitOutcome.Reached => ErrorCode.None,
+            WaitOutcome.Reached => await WaitForSuccessorAsync(appended.LeaderEpoch, appended.LastOffset + 1),
             WaitOutcome.TimedOut => ErrorCode.RequestTimedOut,
             _ => NoLeader,
         };
+    }
+
+    /// <summary>Waits briefly until the followers have the whole log, if a planned leader change is expected.</summary>
+    public async Task<ErrorCode> DrainAsync() =>
+        _partition.Leader is { } leader ? await WaitForSuccessorAsync(leader.Epoch, _partition.Log.LogEndOffset) : NoLeader;
+
+    /// <summary>Waits for the followers if <see cref="ExpectsHandover"/>. Returns an error only if the epoch has ended.</summary>
+    private async ValueTask<ErrorCode> WaitForSuccessorAsync(LeaderEpoch epoch, long endOffset)
+    {
+        if (!ExpectsHandover)
+            return _partition.Leader?.Epoch == epoch ? ErrorCode.None : NoLeader;
+        if (!_partition.TryWaitForCommit(epoch, endOffset, HandoverWaitMax, out var committed))
+            return NoLeader;
+        return await committed is WaitOutcome.Reached or WaitOutcome.TimedOut ? ErrorCode.None : NoLeader;
     }
 
     /// <summary>

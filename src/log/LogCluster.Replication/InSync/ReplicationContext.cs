@@ -69,6 +69,9 @@ public interface IReplicaBrokers
     /// <summary>True if the controller may have made decisions that this broker has not received.</summary>
     bool IsInDoubt => false;
 
+    /// <summary>True once this broker has begun a controlled shutdown.</summary>
+    bool IsLeaving => false;
+
     /// <summary>
     /// Returns the epoch of a broker whose replicas may join an ISR. Null if the broker is unregistered, fenced or shutting down (KIP-841).
     /// </summary>

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -115,6 +116,13 @@ public sealed class NodeReplication : IDisposable
 
     /// <summary>Lets partition leaders check whether this broker is in contact with the controller.</summary>
     public void UseGate(FencingGate gate) => _brokers.Gate = gate;
+
+    /// <summary>Begins a controlled shutdown: waits briefly until the followers have every record that was acknowledged with acks=1.</summary>
+    public Task PrepareHandoverAsync(IEnumerable<Partition> partitions)
+    {
+        _brokers.IsLeaving = true;
+        return partitions.Where(partition => partition.LeadsOthers).Select(led => led.Producing.DrainAsync()).ToList().InOrderAsync();
+    }
 
     /// <summary>Returns another broker's inter-broker address; null if the metadata contains none.</summary>
     public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
@@ -245,6 +253,8 @@ public sealed class ImageBrokers(NodeId self) : IReplicaBrokers
 
     /// <summary>The fencing gate, which tracks contact with the controller; null until the broker starts its services.</summary>
     public FencingGate? Gate { get; set; }
+
+    public bool IsLeaving { get; set; }
 
     public bool IsInDoubt => Gate?.IsInDoubt != false;
 
