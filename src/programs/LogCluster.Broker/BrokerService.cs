@@ -79,7 +79,7 @@ internal sealed class BrokerService : IDisposable
         );
         _isolation = new(_self, services.Gate, config.BrokerSessionTimeout, replicas.Replication, runtime);
         _clock = new(_self, quorum, replicas.Replication, new(runtime.Disk, replicas.Partitions.Directories.Metadata.Path), runtime);
-        _clock.Load();
+        _clock.Load(replicas.Partitions.Directories.Logs);
         runtime.Clock.IsAlone = _clock.IsAlone;
         _appendTimes = new(_self, replicas.Partitions, replicas.Replication, runtime);
         services.BrokerCalls.Add(RpcCalls.DescribeAppendTimes, _appendTimes.Describe);

@@ -155,7 +155,7 @@ internal sealed class NodeStages(
         duplicates.RefuseIfMarked();
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(Config.RestoreFromController), Config).RefuseOrRestore();
         if (lastRunMs is not null)
-            trustedTime.Write(lastRunMs.Value);
+            trustedTime.Write(new(lastRunMs.Value));
         return storage;
     }
 

@@ -50,6 +50,61 @@ public sealed class LoneClockTests
     }
 
     [Fact]
+    public void A_restart_does_not_make_a_large_step_credible()
+    {
+        using var trial = Jumped(Month, restarts: false);
+        for (var restart = 0; restart < 2; restart++)
+        {
+            trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));
+            trial.Restart();
+        }
+
+        trial.Cluster.World.RunFor(TimeSpan.FromMinutes(61));
+        trial.Cluster.Run(async () => Assert.False(await IsDeletedAsync(trial)));
+    }
+
+    [Fact]
+    public void A_step_is_reported_at_once()
+    {
+        using var trial = Jumped(Month, restarts: false);
+        trial.Cluster.Run(async () =>
+        {
+            using var admin = trial.Cluster.OpenAdmin(1);
+            Assert.Single((await admin.Nodes.FindUntrustedClocksAsync()).Untrusted);
+        });
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Records_that_were_appended_while_the_clock_was_behind_survive_a_restart(bool isCorrectedWhileDown)
+    {
+        using var trial = new Trial([1], [], ("retention.ms", "36000000"));
+        trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));
+        trial.Machine.ClockSkew = -Month;
+        trial.Observe(async _ => await trial.PutAsync());
+        trial.Machine.ClockSkew = isCorrectedWhileDown ? -Month : TimeSpan.Zero;
+        trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));
+        trial.Cluster.Stop(1);
+        trial.Machine.ClockSkew = TimeSpan.Zero;
+        trial.Cluster.Start(1);
+
+        trial.Cluster.Run(async () => Assert.False(await IsDeletedAsync(trial)));
+        Assert.True(trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock.IsTrusted);
+    }
+
+    [Fact]
+    public void A_topic_gets_the_cluster_time_as_its_creation_time()
+    {
+        using var trial = new Trial([1, 2, 3], []);
+        trial.Cluster.World.RunFor(TimeSpan.FromSeconds(5));
+        var createdAtMs = trial.NowMs;
+        trial.Machine.ClockSkew = Month;
+        trial.Cluster.Run(1, async connection => await connection.CreateTopicAsync("new"));
+        Assert.InRange(trial.Cluster.Image.Topics["new"].CreatedAtMs - createdAtMs, -5_000, 5_000);
+    }
+
+    [Fact]
     public void A_trusted_clock_needs_no_wait()
     {
         using var trial = Jumped(Month, restarts: true, ("logcluster.clock.trusted", "true"));

@@ -168,7 +168,7 @@ public sealed class ClusterController : IStateMachine
         WithDerived(
             new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode)
             {
-                WallClockMs = _timers?.WallClockMs ?? 0,
+                WallClockMs = _timers is null ? 0 : _state.Defaults.CorrectTime(_timers.WallClockMs),
             }.Decide(request)
         );
 

@@ -117,6 +117,7 @@ public sealed partial class MetadataQuorum : IDisposable
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
             Failpoints = runtime.Failpoints.Controller,
+            CorrectTime = runtime.Clock.Correct,
             InitialUsers = InitialUsers.Parse(config.InitialScramUsers, InitialUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0

@@ -7,6 +7,7 @@ using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Coordination;
@@ -35,6 +36,9 @@ public sealed partial class ClockMonitor(
     /// <summary>How long nodes may be unresponsive before that is reported, because a cluster's nodes start at different times.</summary>
     private const long SilenceMsMax = 60_000;
 
+    /// <summary>How long a clock may be behind before a check notices it, even on a busy machine.</summary>
+    private const long SlowMarginMs = 60_000;
+
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Timeout = RpcCalls.DescribeClock.Timeout;
 
@@ -45,15 +49,29 @@ public sealed partial class ClockMonitor(
     private volatile PeerSearch? _search;
     private volatile string? _problem;
 
+    /// <summary>The content of the file, or what its next write will contain.</summary>
+    private volatile TrustedTime _saved = new(0);
+
     /// <summary>
-    /// A sentence fragment that explains why the wall clock is not trusted. Null if it is trusted, or no lasting problem has been reported
-    /// yet. The wait after a plausible downtime is not a problem.
+    /// A sentence fragment that explains why the wall clock is not trusted. Null if it is trusted, or awaits its first confirmation by
+    /// other nodes. The wait after a plausible downtime is not a problem.
     /// </summary>
-    public string? Problem => Clock.IsTrusted || Clock.IsPlausibleDowntime ? null : _problem;
+    public string? Problem =>
+        Clock.IsTrusted || Clock.IsPlausibleDowntime
+            ? null
+            : _problem
+                ?? (
+                    IsAlone() ? ExplainAlone()
+                    : Clock.IsAssumed ? null
+                    : ExplainJump()
+                );
 
     private ClusterClock Clock => runtime.Clock;
 
     private long MonotonicMs => runtime.Time.MonotonicMs();
+
+    /// <summary>A restarted node is not alone until it leads its quorum, and must not forget the step meanwhile.</summary>
+    private bool HasRejectedStep => !Clock.IsTrusted && !Clock.AcceptsAfterProbation && (_saved.HasRejectedStep || IsAlone());
 
     /// <summary>Whether this node is the active controller, and no other broker runs or has replicas.</summary>
     public bool IsAlone()
@@ -108,10 +126,15 @@ public sealed partial class ClockMonitor(
     }
 
     /// <summary>Checks the wall clock against the time of the previous process. Call it once, before the broker registers.</summary>
-    public void Load()
+    /// <param name="logs">The opened logs, whose modification times may come from a clock that was behind.</param>
+    public void Load(IEnumerable<PartitionLog> logs)
     {
-        if (file.Read() is { } lastTrustedMs)
-            Clock.ResumeFrom(lastTrustedMs);
+        if (file.Read() is not { } saved)
+            return;
+        _saved = saved;
+        Clock.ResumeFrom(saved.TimeMs, saved.HasRejectedStep);
+        foreach (var log in logs)
+            log.Retention.AppendTimes.CorrectPast(saved.Slow);
     }
 
     /// <summary>Runs the clock comparison loop until the monitor is disposed.</summary>
@@ -129,6 +152,10 @@ public sealed partial class ClockMonitor(
             if (isDue || (Clock.IsTrusted && (!wasTrusted || _problem is not null)))
             {
                 comparedMs = MonotonicMs;
+                SaveTime();
+            }
+            else if (HasRejectedStep != _saved.HasRejectedStep || ExtendSlowRange() != _saved.Slow)
+            {
                 SaveTime();
             }
 
@@ -150,8 +177,27 @@ public sealed partial class ClockMonitor(
 
     private void SaveTime()
     {
-        if (Clock.RetentionMs is > 0 and var timeMs)
-            file.Write(timeMs);
+        var timeMs = Clock.RetentionMs is > 0 and var trustedMs ? Clock.TimestampOf(trustedMs) : _saved.TimeMs;
+        var saved = new TrustedTime(timeMs, HasRejectedStep, ExtendSlowRange());
+        if (saved == _saved)
+            return;
+        _saved = saved;
+        if (timeMs > 0)
+            file.Write(saved);
+    }
+
+    /// <summary>Returns the saved range of wrong times. While the clock is behind, it covers the present and some minutes ahead.</summary>
+    private SlowClock ExtendSlowRange()
+    {
+        var (wallClockMs, known) = (runtime.WallClockMs, _saved.Slow);
+        var trueMs = Clock.TimestampOf(wallClockMs);
+        if (trueMs == wallClockMs || (wallClockMs >= known.FromMs && wallClockMs + SlowMarginMs < known.ToMs && trueMs < known.TrueMs))
+            return known;
+        return new(
+            Math.Min(wallClockMs - SlowMarginMs, known == default ? long.MaxValue : known.FromMs),
+            Math.Max(wallClockMs + ComparisonIntervalMs, known.ToMs),
+            trueMs + ComparisonIntervalMs
+        );
     }
 
     /// <summary>Updates the clock, and returns the offsets of the nodes that reported their time.</summary>
@@ -223,10 +269,12 @@ public sealed partial class ClockMonitor(
     {
         if (Clock.IsPlausibleDowntime)
             return $"its clock shows a downtime of {new Duration(TimeSpan.FromMilliseconds(Clock.SkewMs))}, which is not confirmed";
-        var jump = $"{new Duration(TimeSpan.FromMilliseconds(Math.Abs(Clock.SkewMs)))} {(Clock.SkewMs > 0 ? "forward" : "back")}";
-        return $"its clock has jumped {jump}{(Clock.IsAssumed ? " since it last ran" : "")}"
+        return $"{ExplainJump()}{(Clock.IsAssumed ? " since it last ran" : "")}"
             + (Clock.AcceptsAfterProbation ? ", and the new time has not lasted an hour yet" : "");
     }
+
+    private string ExplainJump() =>
+        $"its clock has jumped {new Duration(TimeSpan.FromMilliseconds(Math.Abs(Clock.SkewMs)))} {(Clock.SkewMs > 0 ? "forward" : "back")}";
 
     private void Report(string? problem)
     {

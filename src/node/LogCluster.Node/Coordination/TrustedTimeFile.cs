@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
@@ -6,8 +7,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Node.Coordination;
 
 /// <summary>
-/// The file <c>trusted-time</c> beside the metadata log, which contains a recent trusted wall clock time in Unix milliseconds. It lets a
-/// node detect a clock that jumped during a restart. Kafka ignores it. Thread-safe.
+/// The file <c>trusted-time</c> beside the metadata log, which contains a <see cref="TrustedTime"/> as one line of numbers. It lets a
+/// node detect a clock that jumped during or before a restart. Kafka ignores it. Thread-safe.
 /// </summary>
 public sealed class TrustedTimeFile(IDisk disk, string directory)
 {
@@ -15,7 +16,15 @@ public sealed class TrustedTimeFile(IDisk disk, string directory)
     private readonly Lock _writing = new();
 
     /// <summary>Returns the stored time; null if the file is missing or unreadable.</summary>
-    internal long? Read() => long.TryParse(disk.TryReadHint(_path), CultureInfo.InvariantCulture, out var timeMs) ? timeMs : null;
+    internal TrustedTime? Read() =>
+        Array.ConvertAll((disk.TryReadHint(_path) ?? "").Split(' '), ParseNumber) switch
+        {
+            [{ } timeMs] => new(timeMs),
+            [{ } timeMs, { } step, { } fromMs, { } toMs, { } trueMs] => new(timeMs, step != 0, new(fromMs, toMs, trueMs)),
+            _ => null,
+        };
+
+    private static long? ParseNumber(string text) => long.TryParse(text, CultureInfo.InvariantCulture, out var number) ? number : null;
 
     /// <summary>
     /// Returns a substitute for a missing file, as after Kafka or an older release: the time at which the previous process last modified
@@ -44,12 +53,14 @@ public sealed class TrustedTimeFile(IDisk disk, string directory)
     }
 
     /// <summary>Replaces the stored time. The caller must have locked the directory.</summary>
-    public void Write(long wallClockMs)
+    public void Write(TrustedTime time)
     {
+        var (timeMs, hasRejectedStep, (fromMs, toMs, trueMs)) = time;
+        var problems = time == new TrustedTime(timeMs) ? "" : $" {(hasRejectedStep ? 1 : 0)} {fromMs} {toMs} {trueMs}";
         try
         {
             lock (_writing)
-                disk.ReplaceText(_path, $"{wallClockMs}\n");
+                disk.ReplaceText(_path, $"{timeMs}{problems}\n");
         }
         catch (IOException)
         {
@@ -57,3 +68,9 @@ public sealed class TrustedTimeFile(IDisk disk, string directory)
         }
     }
 }
+
+/// <summary>What a node knows about its clock, for its next process.</summary>
+/// <param name="TimeMs">A recent trusted time, in Unix milliseconds.</param>
+/// <param name="HasRejectedStep">Whether the wall clock has jumped so far that only an operator can accept it.</param>
+/// <param name="Slow">The times that the wall clock has shown while it was behind.</param>
+public sealed record TrustedTime(long TimeMs, bool HasRejectedStep = false, SlowClock Slow = default);

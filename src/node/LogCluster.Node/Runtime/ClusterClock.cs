@@ -87,7 +87,7 @@ public sealed class ClusterClock(TimeProvider time)
     internal bool IsAssumed => !_estimate.IsConfirmed;
 
     /// <summary>Whether a lone node accepts its current wall clock time without an operator, once that time has lasted an hour.</summary>
-    internal bool AcceptsAfterProbation => IsAssumed || Math.Abs(SkewMs) <= LoneJumpMsMax;
+    internal bool AcceptsAfterProbation => (IsAssumed && !_estimate.FollowsRejectedStep) || Math.Abs(SkewMs) <= LoneJumpMsMax;
 
     /// <summary>Whether a lone node's unconfirmed time is most likely the result of an ordinary downtime.</summary>
     internal bool IsPlausibleDowntime => IsAssumed && SkewMs is > 0 and <= LoneJumpMsMax && IsAlone();
@@ -104,6 +104,9 @@ public sealed class ClusterClock(TimeProvider time)
         ClusterMs is var clusterMs && clusterMs - wallClockMs > SkewMsMax && !TrustsAnyTime && (!IsAssumed || IsAlone())
             ? clusterMs
             : wallClockMs;
+
+    /// <summary>Returns the cluster's time in place of a wall clock time that differs from it, unless that time is only assumed.</summary>
+    public long Correct(long wallClockMs) => IsAssumed || Trusts(wallClockMs) ? wallClockMs : ClusterMs;
 
     /// <summary>Returns whether a wall clock time that the caller has just read is reliable enough for deleting data.</summary>
     public bool Trusts(long wallClockMs)
@@ -165,11 +168,15 @@ public sealed class ClusterClock(TimeProvider time)
     /// Continues from the last time that the previous process trusted. A wall clock that follows it closely is confirmed. Otherwise the
     /// node assumes that no time has passed, because it cannot distinguish a long outage from a wrong clock.
     /// </summary>
-    internal void ResumeFrom(long lastTrustedMs)
+    /// <param name="hadRejectedStep">Whether that process saw its clock jump. A restart does not make such a time more credible.</param>
+    internal void ResumeFrom(long lastTrustedMs, bool hadRejectedStep)
     {
         Invariant.Check(!_estimate.IsConfirmed);
         var isPlausible = time.WallClockMs() - lastTrustedMs is >= -SkewMsMax and <= DowntimeMsMax;
-        _estimate = new((isPlausible ? time.WallClockMs() : lastTrustedMs) - time.MonotonicMs(), IsConfirmed: isPlausible);
+        _estimate = new((isPlausible ? time.WallClockMs() : lastTrustedMs) - time.MonotonicMs(), IsConfirmed: isPlausible)
+        {
+            FollowsRejectedStep = hadRejectedStep && !isPlausible,
+        };
     }
 
     /// <summary>
@@ -185,5 +192,9 @@ public sealed class ClusterClock(TimeProvider time)
     private static bool Agree(long offsetMs, long otherMs) => Math.Abs(offsetMs - otherMs) <= SkewMsMax;
 
     /// <param name="DeliveryOffsetMs">A wall clock offset that delays and TTLs already follow, although deletions do not.</param>
-    private sealed record Estimate(long OffsetMs, bool IsConfirmed, long? DeliveryOffsetMs = null);
+    private sealed record Estimate(long OffsetMs, bool IsConfirmed, long? DeliveryOffsetMs = null)
+    {
+        /// <summary>Whether the previous process stopped while its clock had jumped too far to be accepted automatically.</summary>
+        public bool FollowsRejectedStep { get; init; }
+    }
 }

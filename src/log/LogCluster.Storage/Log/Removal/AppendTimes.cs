@@ -73,6 +73,16 @@ public sealed class AppendTimes
             Store([new(view.LogEndOffset, wallClockMs)], isRequired: _ => true);
     }
 
+    /// <summary>Corrects the times of the segments that were modified while the clock was behind. Call it after opening the log.</summary>
+    public void CorrectPast(SlowClock clock)
+    {
+        lock (_log.Sync)
+        {
+            foreach (var segment in _log.View.Segments.Where(one => one.LastAppendMs >= clock.FromMs && one.LastAppendMs < clock.ToMs))
+                segment.LastAppendMs = Math.Max(segment.LastAppendMs, clock.TrueMs);
+        }
+    }
+
     /// <summary>Returns the time at which the last record of a segment was first appended, or a later time.</summary>
     internal long LastOf(LogView view, int index)
     {
@@ -126,3 +136,7 @@ public sealed class AppendTimes
 /// <summary>States that all records below an offset were first appended at or before a wall clock time.</summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct AppendBound(long EndOffset, long TimeMs);
+
+/// <summary>The range of times that a clock showed while it was behind, and the true time when it last was. The default is empty.</summary>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct SlowClock(long FromMs, long ToMs, long TrueMs);
