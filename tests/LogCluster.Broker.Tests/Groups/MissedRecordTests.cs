@@ -1,3 +1,4 @@
+using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Rules;
@@ -69,6 +70,21 @@ public sealed class MissedRecordTests
             Assert.Equal(8, await site.LookUpAsync("t", Earliest));
             Assert.Equal(missed, await site.MetricAsync("missed.records"));
             Assert.Equal(Math.Sign(missed), (await site.CheckGroupsAsync()).Warnings.Count);
+        });
+
+    [Fact]
+    public void A_loss_is_reported_although_the_group_commits_before_the_next_sample() =>
+        Run(async site =>
+        {
+            await site.CreateAsync("t");
+            var member = new TestMember(site.Connection, "consumer");
+            await member.SubscribeAsync("t");
+            await member.CommitAsync("t", (0, 10));
+            await site.TrimAsync("t", 40);
+            Assert.Equal([40L], await member.FetchOffsetsAsync("t"));
+            await member.CommitAsync("t", (0, 50));
+
+            Assert.IsType<Finding.GroupUnwell>(Assert.Single((await site.CheckGroupsAsync()).Warnings));
         });
 
     [Fact]

@@ -186,7 +186,7 @@ public sealed class UncommittedPositionTests
         });
 
     [Fact]
-    public void A_group_without_commits_gets_its_inferred_position_only_for_new_records_and_for_an_hour() =>
+    public void A_group_without_commits_gets_its_inferred_position_only_for_new_records_and_for_seven_days() =>
         Run(async site =>
         {
             await site.CreateAsync("t");
@@ -199,10 +199,12 @@ public sealed class UncommittedPositionTests
                 Assert.Equal([expected], await member.FetchOffsetsAsync("t"));
                 await site.FetchAsync("t", await site.LookUpAsync("t", Latest));
                 await member.LeaveAsync();
-                await site.PassAsync(310);
+                await site.PassAsync(40);
             }
 
-            await site.SkipAsync(TimeSpan.FromHours(1));
+            await site.SkipAsync(TimeSpan.FromDays(6));
+            Assert.Single(await site.ListAsync());
+            await site.SkipAsync(TimeSpan.FromDays(1));
             Assert.Empty(await site.ListAsync());
         });
 }

@@ -40,6 +40,18 @@ public sealed record GroupMemory(long WindowMs)
                 Joins = [.. Joins.TakeLast(JoinsMax - 1), join],
             };
 
+    /// <summary>Returns the history with the missed records of a sample that is not periodic, and so says nothing about progress.</summary>
+    public GroupMemory WithLossesOf(GroupSample sample)
+    {
+        var tracks = Tracks.ToDictionary();
+        foreach (var partition in sample.Partitions.Where(partition => partition.Lag.MissedCount > 0))
+            tracks[partition.Id] = tracks.GetValueOrDefault(partition.Id, LagTrack.Untracked) with
+            {
+                Loss = new(partition.Lag.MissedCount, sample.AtMs),
+            };
+        return this with { Tracks = tracks };
+    }
+
     public GroupMemory After(GroupSample sample)
     {
         var (tracks, forgottenMs) = (

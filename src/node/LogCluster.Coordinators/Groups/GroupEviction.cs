@@ -29,6 +29,9 @@ internal sealed class GroupEviction(
     /// <summary>The pause after such a round for a request that would otherwise be rejected.</summary>
     private const int UrgentPauseMs = 1_000;
 
+    /// <summary>How long a group without commits may only be restarting. Each console consumer leaves such a group.</summary>
+    private const long RestartMsMax = 3_600_000;
+
     private static int GroupsPerCommandMax => Knob.Of(200);
 
     private readonly Lock _lock = new();
@@ -96,7 +99,7 @@ internal sealed class GroupEviction(
 
     private static int RankOf(IdleGroup group) =>
         group.HasOffsets ? 1
-        : group.IdleMs >= OffsetExpiry.BriefRetentionMs ? 0
+        : group.IdleMs >= RestartMsMax ? 0
         : 2;
 
     private async Task<List<IdleGroup>> EvictAsync(int partition, IEnumerable<string> groupIds)

@@ -27,6 +27,9 @@ public interface IGroupContext : ICoordinatorContext
     /// <summary>Called after idle offsets were deleted under memory pressure. The longest idle group comes first.</summary>
     void OnEvicted(IReadOnlyList<IdleGroup> groups) { }
 
+    /// <summary>Called when a group gets the log start offset in place of an overtaken commit, which its next commit will hide.</summary>
+    void OnOvertaken(string groupId) { }
+
     /// <summary>Called when a request is rejected for lack of group memory.</summary>
     void OnMemoryShort(string groupId) { }
 

@@ -65,13 +65,17 @@ public sealed class OffsetService
         var recording = stored.Unrecorded.Count > 0 ? RecordFirstReadsAsync(groupId, stored.Unrecorded, logs) : Task.CompletedTask;
         var offering = stored.Uncommitted.Count > 0 ? OfferStartsAsync(stored.Uncommitted, logs) : Task.CompletedTask;
         var starts = await logs.FindStartsAsync(stored.Committed.ConvertAll(static one => one.Id));
+        var isOvertaken = false;
         for (var i = 0; i < starts.Length; i++)
         {
             var result = stored.Committed[i].Result;
             // The commit's leader epoch does not apply to another offset, and would make the client suspect a truncation.
             if (starts[i] is { } start && _settings.Rules.IsOvertaken(result.CommittedOffset, start))
-                (result.CommittedOffset, result.CommittedLeaderEpoch) = (start, LeaderEpoch.None.Value);
+                (result.CommittedOffset, result.CommittedLeaderEpoch, isOvertaken) = (start, LeaderEpoch.None.Value, true);
         }
+
+        if (isOvertaken)
+            _context.OnOvertaken(groupId);
 
         await offering;
         await recording;

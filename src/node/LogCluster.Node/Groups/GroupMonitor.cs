@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -21,6 +22,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, bool> _checkingLosses = new(StringComparer.Ordinal);
     private readonly SamplingSchedule _turns = new();
     private readonly LagHistory _lags = new();
     private readonly WallClockWatch _wallClock = new(time);
@@ -41,6 +43,22 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
         Change(wait.GroupId, memory => memory with { Awaited = Excerpt.OfNames([.. wait.Missing.Select(Excerpt.Of)]) });
 
     public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
+
+    /// <summary>Remembers the records that a group has missed. Its next commit may precede the next periodic sample.</summary>
+    public async Task RecordLossesAsync(string groupId)
+    {
+        if (_sampler is not { } sampler || !_checkingLosses.TryAdd(groupId, true))
+            return;
+        try
+        {
+            foreach (var sample in await sampler.SampleAsync([groupId], needsRecord: (_, _) => false))
+                Change(groupId, memory => memory.WithLossesOf(sample));
+        }
+        finally
+        {
+            _checkingLosses.TryRemove(groupId, out _);
+        }
+    }
 
     /// <summary>
     /// Returns diagnostics for distinct groups, in the order given. An entry is null if this node cannot currently serve the group.

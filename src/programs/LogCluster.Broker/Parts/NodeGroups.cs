@@ -85,6 +85,8 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart,
         _metrics?.Rebalanced(rebalance);
     }
 
+    public void OnOvertaken(string groupId) => Monitor.RecordLossesAsync(groupId).OnFailure(failure => OnFailure(partition: -1, failure));
+
     public void OnWaiting(GroupWait wait)
     {
         _logger.Report(wait);

@@ -9,9 +9,6 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// </summary>
 internal static class OffsetExpiry
 {
-    /// <summary>How long a group without commits retains inferred positions. Each console consumer leaves such a group.</summary>
-    public const long BriefRetentionMs = 3_600_000;
-
     /// <summary>Writes tombstones for expired offsets, and for the group if it is empty and has none left.</summary>
     public static void Sweep(GroupEntry entry, GroupDecisionBuilder decision) =>
         Expire(entry, decision.Settings.OffsetsRetentionMs is { } ms ? decision.Rules.RetentionMs(ms) : long.MaxValue, decision);
@@ -67,7 +64,7 @@ internal static class OffsetExpiry
             var readRetentionMs =
                 !read.HasPosition ? 0
                 : hasCommitted ? retentionMs
-                : Math.Min(retentionMs, read.IsInferred ? BriefRetentionMs : GroupSettings.ProtectedMs);
+                : Math.Min(retentionMs, GroupSettings.ProtectedMs);
             if (
                 !retained.Contains(topic)
                 && IdleSinceMs(group, topic, read.TimestampMs, decision) is { } sinceMs
