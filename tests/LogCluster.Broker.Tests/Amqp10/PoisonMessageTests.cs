@@ -65,13 +65,14 @@ public sealed class PoisonMessageTests
     [Theory]
     [InlineData("topic")]
     [InlineData("shared")]
-    public void A_poison_message_leaves_a_non_durable_subscription(string capability) =>
+    public void A_non_durable_subscription_retries_a_poison_message_with_a_backoff(string capability) =>
         Amqp10Nodes.Run(
             async (_, client, _) =>
             {
                 var link = await client.AttachAsync(JmsSource("topic://prices", capabilities: capability));
                 await (await client.SenderAsync("prices")).SendAsync("poison");
                 Assert.Equal(10, await CountDeliveriesAsync(link, Descriptor.Modified, true));
+                Assert.Equal("poison", (await link.NextAsync(TimeSpan.FromSeconds(10)))?.Body);
             }
         );
 

@@ -48,6 +48,28 @@ public sealed class QueueTests : IDisposable
     }
 
     [Fact]
+    public void The_default_delivery_limit_delays_a_job_but_does_not_discard_it()
+    {
+        Put("x");
+        var worker = new Worker(_node);
+        for (var attempt = 1; attempt <= 5; attempt++)
+        {
+            Assert.Equal([$"x#{attempt}"], worker.Fetch());
+            worker.Send(Release, 0);
+        }
+
+        Assert.Empty(worker.Fetch());
+        _node.Restart();
+        worker = new Worker(_node);
+        _node.Wait(15);
+        Assert.Equal(["x#6"], worker.Fetch());
+        Set(("share.delivery.count.limit", "5"));
+        worker.Send(Release, 0);
+        _node.Wait(15);
+        Assert.Empty(worker.Fetch());
+    }
+
+    [Fact]
     public void A_closed_connection_releases_its_records()
     {
         Put("x");

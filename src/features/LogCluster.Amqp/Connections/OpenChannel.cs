@@ -102,6 +102,8 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
     public async Task CloseAsync()
     {
         Replies?.End();
+        if (session.IsLost || session.IsForced)
+            Consumers.Unsettled.MarkLost();
         try
         {
             await Consumers.CloseAsync();

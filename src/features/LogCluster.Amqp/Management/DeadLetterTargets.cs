@@ -65,6 +65,7 @@ internal static class DeadLetterTargets
     private static Destination? EntryOf(AmqpQueue queue, ApiCall call) =>
         queue.Options switch
         {
+            { OwnDeadLetterQueue: { } own } => call.Find(queue.VirtualHost, own, isQueue: true),
             { DeadLetterExchange: "", DeadLetterKey: { } key } => call.Find(queue.VirtualHost, key, isQueue: true),
             { DeadLetterExchange: { } exchange } => call.Find(queue.VirtualHost, exchange, isQueue: false),
             _ => null,

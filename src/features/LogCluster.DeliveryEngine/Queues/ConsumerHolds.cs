@@ -109,6 +109,12 @@ public sealed class ConsumerHolds
         return acceptedCount;
     }
 
+    /// <summary>
+    /// Requeues the records of a lost holder. Only the oldest counts a failed attempt, because the others may have waited in its prefetch.
+    /// </summary>
+    public int Abandon(ConsumerHolder holder) =>
+        Settle(holder, [.. holder.Offsets.Order().Select((offset, index) => (offset, Settlements.OfLoss(isOldest: index == 0)))]);
+
     /// <summary>Returns the exact delivery marks, above which the next leader need not flag records as redelivered.</summary>
     public List<long> ExactMarks() => _window.Marks?.Exact(_window.Admitted) ?? [];
 

@@ -6,7 +6,8 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
 /// Tracks each record's delivery state in one queue partition, without I/O. It alone decides delivery order and ownership, and enforces
-/// expiry, delivery limits and length limits. It takes commands and the time as input, and outputs changes to store.
+/// expiry, delivery limits and length limits. It takes commands and the time as input, and outputs changes to store. A default delivery
+/// limit discards no record (<see cref="QueueSettings.HasDefaultLimit"/>).
 /// <para>
 /// A record is done, in the <see cref="Backlog"/>, or open. Only open records have objects, so a waiting record blocks no other. The driver
 /// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread. So do
@@ -517,7 +518,7 @@ public sealed class DeliveryWindow
         Unblock(record);
         if (Settings.DeadLetterTopic.Length > 0 && !record.IsRouted)
             _backlog.Record(RangeOf(record, DeliveryState.Archiving));
-        else if (Settings.RoutesDeadLetters || record.IsRouted)
+        else if (Settings.Routes(reason) || record.IsRouted)
             Dead.HasChanges |= reason == DeathReason.Rejected;
         else
             CompleteArchiving(record.Offset, reason, hasDeadLetter: false);
@@ -555,7 +556,7 @@ public sealed class DeliveryWindow
 
     internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
 
-    internal bool HasAttemptsLeft(int deliveryCount) => _rules.HasAttemptsLeft(deliveryCount, Settings.DeliveryLimit);
+    internal bool HasAttemptsLeft(int count) => _rules.HasAttemptsLeft(count, Settings.DeliveryLimit) || Settings.RetriesBeyondLimit;
 
     /// <summary>Returns a record's expiry time. A Kafka producer's timestamp may be missing, or large enough to overflow.</summary>
     private long ExpiryOf(OpenRecord record, long roomSinceMs = long.MaxValue)

@@ -141,7 +141,7 @@ public sealed class MemberLocks
     internal void Inherit(OpenRecord record, string memberId)
     {
         var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
-        record.DeliveryCount++;
+        record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
         Lock(record, held ?? new(memberId, _window.MonotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
     }
 

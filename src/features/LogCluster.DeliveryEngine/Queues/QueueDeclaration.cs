@@ -25,8 +25,14 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>The declared maximum number of deliveries per message, or null.</summary>
     public int? DeliveryLimit { get; init; }
 
-    /// <summary>The delivery limit used when neither the declaration nor the group sets one; null to leave deliveries uncounted.</summary>
+    /// <summary>
+    /// The delivery limit used when neither the declaration nor the group sets one; null to leave deliveries uncounted. It never discards a
+    /// message; see <see cref="QueueSettings.HasDefaultLimit"/>.
+    /// </summary>
     public int? DefaultDeliveryLimit { get; init; }
+
+    /// <summary>Whether the router has an automatic dead-letter queue for the messages that reach the default delivery limit.</summary>
+    public bool HasAutomaticDeadLetterQueue { get; init; }
 
     /// <summary>The redelivery delay; null if only the group settings can delay a requeued message.</summary>
     public RetryDelay? RetryDelay { get; init; }

@@ -14,6 +14,9 @@ public sealed record QueueSettings
 {
     internal const string DeliveryLimitKey = "share.delivery.count.limit";
 
+    /// <summary>The minimum backoff of a record that has reached a default delivery limit, and has no dead-letter target.</summary>
+    private const int OverLimitBackoffMs = 10_000;
+
     public int LockMs { get; init; } = 30_000;
 
     /// <summary>The broker delay above which a member's delivery attempt is not counted.</summary>
@@ -24,6 +27,14 @@ public sealed record QueueSettings
 
     /// <summary>The maximum number of deliveries per record.</summary>
     public int DeliveryLimit { get; init; } = 5;
+
+    /// <summary>
+    /// Whether no user chose the delivery limit. A record that reaches such a limit is dead-lettered, or else retried with a backoff.
+    /// </summary>
+    public bool HasDefaultLimit { get; init; }
+
+    /// <inheritdoc cref="QueueDeclaration.HasAutomaticDeadLetterQueue"/>
+    public bool HasAutomaticDeadLetterQueue { get; init; }
 
     /// <summary>Whether every consumer requeue counts as a delivery, rather than only the first.</summary>
     public bool CountsRequeues { get; init; }
@@ -79,8 +90,18 @@ public sealed record QueueSettings
     /// </summary>
     public bool HasRouter => IsDeclared && DeadLetterTopic.Length == 0;
 
+    /// <summary>Whether records stay in the queue at the delivery limit, because it is a default and nothing would store them.</summary>
+    public bool RetriesBeyondLimit => HasDefaultLimit && DeadLetterTopic.Length == 0 && !Routes(DeathReason.DeliveryLimit);
+
+    /// <summary>Returns whether the router forwards the records that are dead for this reason.</summary>
+    public bool Routes(DeathReason reason) =>
+        RoutesDeadLetters || (reason == DeathReason.DeliveryLimit && HasDefaultLimit && HasAutomaticDeadLetterQueue);
+
     /// <summary>Returns the backoff in milliseconds after this many failed deliveries. A share group's backoff doubles each time.</summary>
     public long BackoffAfter(int deliveryCount) =>
+        Math.Max(ConfiguredBackoffAfter(deliveryCount), deliveryCount >= DeliveryLimit && RetriesBeyondLimit ? OverLimitBackoffMs : 0);
+
+    private long ConfiguredBackoffAfter(int deliveryCount) =>
         deliveryCount == 0 ? 0
         : RetryDelay is { } declared ? declared.MsAfter(deliveryCount, hasFailed: true)
         : BackoffMs == 0 ? 0
@@ -93,11 +114,13 @@ public sealed record QueueSettings
         var group = new ConfigResource(ConfigResource.GroupType, groupId);
         var config = image.ConfigOfGroup(groupId, defaults);
         var hasDeadLetters = image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) >= FeatureLevels.DeadLettersShareVersion;
+        var hasOwnLimit = image.ConfigsOf(group).ContainsKey(DeliveryLimitKey);
         var ofGroup = new QueueSettings
         {
             LockMs = config.ShareRecordLockDurationMs,
             LocksMax = config.SharePartitionMaxRecordLocks,
             DeliveryLimit = config.ShareDeliveryCountLimit,
+            HasDefaultLimit = !hasOwnLimit && defaults.Effective($"group.{DeliveryLimitKey}").Source == ConfigSource.Default,
             TtlMs = config.ShareRecordTtlMs > 0 ? config.ShareRecordTtlMs : long.MaxValue,
             AllowsRenewal = config.ShareRenewAcknowledgeEnable,
             OffsetReset = config.ShareAutoOffsetReset,
@@ -115,7 +138,7 @@ public sealed record QueueSettings
                 config.ShareRecordTtlMs > 0 || config.ShareRecordTtlHeaderEnable
             ),
         };
-        return declaration is null ? ofGroup : ofGroup.With(declaration, image.ConfigsOf(group).ContainsKey(DeliveryLimitKey));
+        return declaration is null ? ofGroup : ofGroup.With(declaration, hasOwnLimit);
     }
 
     /// <summary>The settings of a declared queue that has no share group.</summary>
@@ -131,6 +154,8 @@ public sealed record QueueSettings
         return this with
         {
             DeliveryLimit = limit ?? int.MaxValue,
+            HasDefaultLimit = declaration.DeliveryLimit is null && !hasOwnLimit,
+            HasAutomaticDeadLetterQueue = declaration.HasAutomaticDeadLetterQueue,
             CountsRequeues = limit is not null,
             TtlMs = declaration.TtlMs ?? TtlMs,
             Length = declaration.Length,

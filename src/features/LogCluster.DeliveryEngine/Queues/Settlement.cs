@@ -34,6 +34,9 @@ public static class Settlements
     /// <summary>Returns whether the outcome requeues a record that a client has received.</summary>
     public static bool IsRequeue(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Returned || outcome.IsLoss();
 
+    /// <summary>Returns the outcome of an unacknowledged delivery whose consumer was lost.</summary>
+    public static Settlement OfLoss(bool isOldest) => isOldest ? Settlement.Abandoned : Settlement.Interrupted;
+
     /// <summary>Returns whether the outcome requeues a record that may have crashed its consumer.</summary>
     public static bool IsLoss(this Settlement outcome) => outcome is Settlement.Abandoned or Settlement.Interrupted;
 }

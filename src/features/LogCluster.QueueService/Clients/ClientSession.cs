@@ -99,6 +99,9 @@ internal sealed class ClientSession
     /// <summary>Whether the connection is closing because the node is shutting down.</summary>
     public bool IsForced { get; set; }
 
+    /// <summary>Whether the socket closed before either side had begun to close the connection.</summary>
+    public bool IsLost { get; set; }
+
     /// <summary>
     /// Whether the client has consumed or declared a temporary queue. Consumers and such queues are lost when this node is fenced.
     /// </summary>

@@ -9,7 +9,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Creates the dead-letter queue of an auto-created queue on its first poison message. Uses the queue owner's permissions, and retries
+/// Creates the automatic dead-letter queue of a queue on its first poison message. Uses the queue owner's permissions, and retries
 /// while a missing permission or a limit prevents creation. Thread-safe.
 /// </summary>
 internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)

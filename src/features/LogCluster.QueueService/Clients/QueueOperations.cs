@@ -196,7 +196,7 @@ internal sealed class QueueOperations(ClientSession session)
         };
 
     private string OwnerOf(AmqpQueue queue) =>
-        queue.Options.OwnDeadLetterQueue is { } own
+        queue.Options is { OwnDeadLetterQueue: { } own, DeadLetterExchange: not null }
             ? session.Permissions.AsOwnerOf(session.ProtectionOf(own), next: null)
             : session.Permissions.AsOwnerOf(queue.Protection, queue.Options.DeadLetterExchange);
 

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 
@@ -39,6 +40,14 @@ internal sealed class UnsettledDeliveries
         if (first?.TimeoutAtMs <= monotonicMs)
             throw AmqpException.Precondition($"delivery acknowledgement timed out for a message of {first.LeaderSession.Queue}");
         TimeoutCheckAtMs = first?.TimeoutAtMs ?? long.MaxValue;
+    }
+
+    /// <summary>Records that the consumer is lost, so that only its oldest delivery from each queue fails (decision 0044).</summary>
+    public void MarkLost()
+    {
+        HashSet<Uuid> charged = [];
+        foreach (var delivery in _inOrder)
+            delivery.Failure = Settlements.OfLoss(isOldest: charged.Add(delivery.LeaderSession.Queue.Id));
     }
 
     public void Remove(UnsettledDelivery delivery)

@@ -388,11 +388,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         foreach (var consumer in channel.Consumers.Values)
             Remove(consumer);
         channel.Consumers.Clear();
-        var (oldest, others) =
-            !node.Failpoints.RequeuesForLostNodes ? (Settlement.Accepted, Settlement.Accepted)
-            : channel.IsLink ? (Settlement.Abandoned, Settlement.Interrupted)
-            : (Settlement.Requeued, Settlement.Requeued);
-        Settle(channel, [.. channel.Unacknowledged.Order().Select((offset, index) => (offset, index == 0 ? oldest : others))]);
+        if (node.Failpoints.RequeuesForLostNodes)
+            _ = store.Drive(window => window.Consumers.Abandon(channel));
+        else
+            Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, Settlement.Accepted))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
         WithCursors(cursors => cursors.ReleaseGroups(channel));
         Reports.To(channel).IsLost = true;

@@ -191,8 +191,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// </summary>
     public void OnLost()
     {
-        foreach (var (index, delivery) in Session.IsForced ? [] : _consumers.Unsettled.All.Index())
-            delivery.Failure = index == 0 ? Settlement.Abandoned : Settlement.Interrupted;
+        if (!Session.IsForced)
+            _consumers.Unsettled.MarkLost();
     }
 
     /// <inheritdoc cref="ChannelConsumers.Flush"/>

@@ -112,6 +112,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         Session.Strand.Post(() =>
         {
             _isDisconnected = true;
+            Session.IsLost = !IsEnding;
             Session.IsForced |= Session.Connection.IsDismissed;
             Session.Output.Shut();
             Session.Waits.Abandon();

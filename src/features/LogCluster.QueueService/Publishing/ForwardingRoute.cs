@@ -28,7 +28,9 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
 
     private string? ExchangeName =>
-        queue.IsDelayQueue ? queue.Record.Copy?.Exchange ?? queue.Record.DelayedExchange : options.DeadLetterExchange;
+        queue.IsDelayQueue ? queue.Record.Copy?.Exchange ?? queue.Record.DelayedExchange
+        : options.OwnDeadLetterQueue is not null ? ""
+        : options.DeadLetterExchange;
 
     /// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
     /// <param name="annotations">The encoded annotations that consumers have added.</param>
@@ -57,7 +59,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     public (List<AmqpQueue> Targets, string? Denial, long PauseMs) Find(AmqpMessage message)
     {
         var work = new RoutingWork(RoutingTable.StepsMax);
-        var keys = message.ListKeys();
+        var keys = options.OwnDeadLetterQueue is { } own ? [own] : message.ListKeys();
         var (targets, denial) = Find(message, keys, work);
         if (queue.Record.Copy is { } copy)
         {
@@ -77,7 +79,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         options.OwnDeadLetterQueue is null || reason is DeathReason.Rejected or DeathReason.DeliveryLimit;
 
     /// <summary>Returns the missing permission that blocks all messages, or null.</summary>
-    public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
+    public string? FindDenial() => FindDenial(EntriesOf((options.OwnDeadLetterQueue ?? options.DeadLetterKey) is { } key ? [key] : []));
 
     private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, List<string> keys, RoutingWork work)
     {

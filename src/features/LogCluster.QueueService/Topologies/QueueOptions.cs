@@ -55,6 +55,12 @@ internal sealed class QueueOptions
             KeepsRejected = OwnDeadLetterQueue is null;
             (DeadLetterExchange, DeadLetterOwner) = (KeepsRejected ? null : "", queue.Owner);
         }
+        // A copy of a Kafka topic's record would outlive the ACLs that protect it.
+        else if (arguments is { IsQuorum: true, Topic: null } && DeadLetterExchange is null && First(DeliveryLimitKey) is null)
+        {
+            OwnDeadLetterQueue = AutoCreatedQueues.IsValidName(queue.Name) ? AutoCreatedQueues.DeadLetterQueueOf(queue.Name) : null;
+            (DeadLetterKey, DeadLetterOwner) = (null, queue.Owner);
+        }
 
         var behavior = QueueBehavior.Of(queue);
         CountsReturns = arguments.IsQuorum && !behavior.FollowsRabbit43;
@@ -91,6 +97,7 @@ internal sealed class QueueOptions
                             ? null
                             : new(lengthMax ?? long.MaxValue, bytesMax ?? long.MaxValue, DropsHead: Overflow == Overflow.DropHead),
                     RoutesDeadLetters = DeadLetterExchange is not null,
+                    HasAutomaticDeadLetterQueue = OwnDeadLetterQueue is not null,
                 };
 
         Field? Argument(string key) => arguments.Table.Find($"x-{key}");
@@ -139,7 +146,7 @@ internal sealed class QueueOptions
     /// </summary>
     public LengthLimit? OperatorLimit { get; }
 
-    /// <summary>The dead-letter exchange: empty for the default exchange, and null if dead messages are dropped.</summary>
+    /// <summary>The dead-letter exchange: empty for the default exchange, and null if there is none.</summary>
     public string? DeadLetterExchange { get; }
 
     /// <summary>The routing key for dead letters; null to keep their original keys.</summary>
@@ -157,7 +164,8 @@ internal sealed class QueueOptions
     public string PolicyOwner { get; }
 
     /// <summary>
-    /// The name of the dead-letter queue created on demand for an auto-created queue's poison messages; null for other queues.
+    /// The name of the dead-letter queue that is created on demand, or null. It receives all poison messages of an auto-created queue. From
+    /// a declared quorum queue, which has no <see cref="DeadLetterExchange"/> then, it receives those at the default delivery limit.
     /// </summary>
     public string? OwnDeadLetterQueue { get; }
 

@@ -39,10 +39,16 @@ internal sealed class DeliveryOrderRules(QueueHistory history)
             return "was delivered after it had expired";
         if (delivery.ReturnCount > Queue.DeliveryLimit)
             return $"was delivered after {delivery.ReturnCount} returns";
-        return IsCalm && Queue.DeliveryLimit is not null && delivery.ReturnCount < earlier.Count
-            ? $"has returned {earlier.Count} times, but counts {delivery.ReturnCount}"
+        var failedCount = earlier.Count(HasFailed);
+        return IsCalm && Queue.DeliveryLimit is not null && delivery.ReturnCount < failedCount
+            ? $"has returned {failedCount} times, but counts {delivery.ReturnCount}"
             : null;
     }
+
+    /// <summary>Whether a delivery that returned counts towards the limit. A lost channel fails only its oldest one.</summary>
+    private bool HasFailed(Delivery returned) =>
+        returned is not { Outcome: Outcome.Held, Channel.ClosedMs: null }
+        || ReferenceEquals(returned, history.Deliveries.Find(one => one.Channel == returned.Channel && one.Outcome == Outcome.Held));
 
     private IEnumerable<Violation> CheckOrder()
     {
