@@ -97,6 +97,9 @@ public sealed class RemediesTests
             )!;
             Assert.Equal($"{buttons}; ShowGroup g", ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), received)));
         }
+
+        var unroutable = new Finding.MessagesWait(ResourceName.Group("g"), WaitReasons.DeadLettersUnroutable("no binding"));
+        Assert.Equal(("ShowGroup g", true), (ButtonsOf(unroutable), unroutable.IsWarning));
     }
 
     [Theory]

@@ -30,7 +30,7 @@ public static class QueueText
         if (queue is { IsFull: true, Subscription: not null })
             yield return "It is full, so the publishers of its topic are blocked.";
         if (queue.MissingExchange is { } missing)
-            yield return $"Its dead letters are discarded, because the exchange {missing} does not exist.";
+            yield return $"Its dead letters reach no target, because the exchange {missing} does not exist.";
     }
 
     private static GroupStatusText DiagnosisOfMessages(QueueInfo queue) =>

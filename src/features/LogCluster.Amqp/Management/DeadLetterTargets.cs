@@ -37,8 +37,7 @@ internal static class DeadLetterTargets
         );
 
         bool IsOrigin(AmqpQueue queue) =>
-            EntryOf(queue, call) is { } entry
-            && entries.Contains(entry)
+            EntriesOf(queue, call).Any(entries.Contains)
             && new ForwardingRoute(queue, queue.Options, call.Topology, call.Node).FindDenial() is null;
     }
 
@@ -48,7 +47,7 @@ internal static class DeadLetterTargets
         var targets = entries
             .SelectMany(call.Topology.BindingsTo, (target, binding) => (binding.Source, Target: target))
             .ToLookup(way => way.Source.Id, way => way.Target);
-        var reached = entries.OfType<AmqpQueue>().Select(queue => EntryOf(queue, call)).OfType<Destination>().ToHashSet();
+        var reached = entries.OfType<AmqpQueue>().SelectMany(queue => EntriesOf(queue, call)).ToHashSet();
         for (var open = new Stack<Destination>(reached); open.TryPop(out var entry); )
         {
             foreach (var target in targets[entry.Id])
@@ -61,6 +60,14 @@ internal static class DeadLetterTargets
         reached.UnionWith(entries.Where(entry => entry is AmqpQueue { Record.ParkedFrom: [_, ..] }));
         return reached.OfType<AmqpQueue>().Where(queue => queue.Record.OwnsTopic);
     }
+
+    /// <summary>Returns the first hops of a queue's dead letters: its dead-letter target, and its parking queue.</summary>
+    private static IEnumerable<Destination> EntriesOf(AmqpQueue queue, ApiCall call) =>
+        new[]
+        {
+            EntryOf(queue, call),
+            queue.Options.ParkingQueue is { } name ? call.Find(queue.VirtualHost, name, isQueue: true) : null,
+        }.OfType<Destination>();
 
     private static Destination? EntryOf(AmqpQueue queue, ApiCall call) =>
         queue.Options switch

@@ -132,14 +132,14 @@ internal sealed class QueueCalls(ApiCall call)
         row["effective_policy_definition"] = EffectivePolicyOf(queue).ToJson();
         row["topic"] = queue.IsInMemory ? null : queue.Record.Topic;
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
-        // An auto-created queue retains such dead letters, and reports them as blocked.
+        // An auto-created queue reports such dead letters as blocked.
         if (
             queue.Options.DeadLetterExchange is [_, ..] exchange
             && !new QueueArguments(queue.Arguments).IsAutoCreated
             && call.Topology.FindExchange(queue.VirtualHost, exchange) is null
         )
             row["missing_dead_letter_exchange"] = exchange;
-        if (AutoCreatedQueues.IsOrphaned(queue, call.Topology.FindQueue))
+        if (queue.StoresTopic && AutoCreatedQueues.IsOrphaned(queue, call.Topology.FindQueue))
             row["orphaned"] = true;
         if (queue.Subscription is { } subscription)
             row["subscription"] = RowOf(subscription);

@@ -21,6 +21,8 @@ public static class WaitReasons
     public static WaitReason DeadLettersDenied(string? denial) =>
         new(WaitCode.PermissionDenied, $"its dead letters lack a permission: {denial}");
 
+    public static WaitReason DeadLettersUnroutable(string cause) => new(WaitCode.Unroutable, $"its dead letters have no route: {cause}");
+
     // The remaining reasons concern a topic. Complete them with ForTarget or ForDeadLetterTopic.
     public static WaitReason Missing { get; } = new(WaitCode.TopicMissing, "does not exist");
     public static WaitReason TooLarge { get; } = new(WaitCode.RecordTooLarge, "needs a larger max.message.bytes");

@@ -9,7 +9,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Creates the automatic dead-letter queue of a queue on its first poison message. Uses the queue owner's permissions, and retries
+/// Creates the automatic dead-letter queue of a queue when it is first needed. Uses the queue owner's permissions, and retries
 /// while a missing permission or a limit prevents creation. Thread-safe.
 /// </summary>
 internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
@@ -26,7 +26,8 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
             RouteOwner.CallerOf(source.Record.Owner) ?? AmqpAccess.Installer,
             source.VirtualHost,
             user: "",
-            session => session.DeclareAsync(QueueRequest.AutoCreating(name)),
+            session =>
+                session.DeclareAsync(name == source.Options.ParkingQueue ? QueueRequest.Parking(name) : QueueRequest.AutoCreating(name)),
             hasEveryPermission: source.Record.Owner.Length == 0 || RouteOwner.IsVirtualHost(source.Record.Owner)
         );
 
@@ -54,7 +55,7 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
 
     private async Task<bool> TryCreateAsync(Uuid id)
     {
-        if (frontend.Topology.FindQueue(id) is not { Options.OwnDeadLetterQueue: { } name } source)
+        if (frontend.Topology.FindQueue(id) is not { Options.AutomaticQueue: { } name } source)
             return true;
         try
         {

@@ -59,9 +59,10 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         route.Find(letter) switch
         {
             ([_, ..] targets, null, _) => targets,
-            var (_, denial, _) => throw AmqpException.Precondition(
+            var found => throw AmqpException.Precondition(
                 $"the dead-letter exchange of {queue} would not deliver the message ("
-                    + $"{denial ?? "it is missing, or no binding matches"}); specify another queue, or discard the message"
+                    + $"{(found.IsUnroutable ? null : found.Denial) ?? "it is missing, or no binding matches"}); "
+                    + "specify another queue, or discard the message"
             ),
         };
 

@@ -22,6 +22,8 @@ public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, boo
 
     internal static QueueRequest AutoCreating(string name) =>
         new(name, Durable: true, Exclusive: false, AutoDelete: false, AutoCreatedQueues.ArgumentsOf(name)) { IsForLink = true };
+
+    internal static QueueRequest Parking(string name) => AutoCreating(name) with { Arguments = AutoCreatedQueues.ParkingArguments };
 }
 
 /// <summary>A request to declare an exchange. An existing exchange must have the same properties.</summary>

@@ -20,7 +20,7 @@ namespace LogCluster.QueueService.Forwarding;
 /// Moves the dead letters of a queue into other queues exactly once. The due messages of a delay queue use the same path.
 /// <code>
 /// 1. take      the next of the window's DeadRecords
-/// 2. route     once, into an outbox for each queue that it reaches. If only a missing permission blocks it, it is set aside
+/// 2. route     once, into an outbox for each queue that it reaches. If a missing permission or route blocks it, it is set aside
 /// 3. ship      each outbox by itself. The outboxes are stored before anything is sent, so a successor repeats the same batches
 /// 4. complete  in the window, when it has left its last outbox
 /// </code>
@@ -53,6 +53,14 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     private const int LetterBytes = 100;
 
+    /// <summary>
+    /// How long an unroutable letter waits for its exchange or binding, before it moves to the parking queue. Each waiting letter uses
+    /// memory and stored state, so at most <see cref="UnroutableMax"/> wait.
+    /// </summary>
+    private const long RouteWaitMs = TimeSpan.MillisecondsPerHour;
+
+    private const int UnroutableMax = 1_000;
+
     private static int LettersPerTurn => Knob.Of(32);
 
     private static int LetterTurnBytes => Knob.Of(512 << 10);
@@ -67,11 +75,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private Queue<long> _unrouted = new();
 
     /// <summary>
-    /// The letters blocked by a missing permission, the routing work limit or the <see cref="CycleBreaker"/>. They are routed again when
-    /// the ACLs or the topology have changed, or the cycle resumes.
+    /// The letters blocked by a missing permission or route, the routing work limit or the <see cref="CycleBreaker"/>. They are routed
+    /// again when the ACLs or the topology have changed, the cycle resumes, or one of them is due for parking.
     /// </summary>
     private Queue<long> _denied = new();
-    private (string Reason, object Acls, long Topology, long RetryAtMs) _denial;
+    private (WaitReason Reason, object Acls, long Topology, long RetryAtMs) _denial;
+    private long _parkAtMs = long.MaxValue;
     private CycleBreaker? _cycles;
     private DeliveryWindow _window = null!;
     private long _keptBytes;
@@ -363,9 +372,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     {
         if (_denied.Count == 0 || Node.MonotonicMs < _denial.RetryAtMs)
             return;
-        var isResumed = _cycles?.TryResume() == true;
-        if (isResumed || !ReferenceEquals(_denial.Acls, Node.Image.Acls) || _denial.Topology != services.Topology.Version)
-            (_unrouted, _denied) = (new(_denied.Concat(_unrouted)), new());
+        var isDue = _cycles?.TryResume() == true || Node.MonotonicMs >= _parkAtMs;
+        if (isDue || !ReferenceEquals(_denial.Acls, Node.Image.Acls) || _denial.Topology != services.Topology.Version)
+            (_unrouted, _denied, _parkAtMs) = (new(_denied.Concat(_unrouted)), new(), long.MaxValue);
     }
 
     private void RouteSome()
@@ -387,11 +396,13 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         foreach (var (offset, message) in Compose([.. due]))
         {
-            var (targets, denial, throttleMs) =
-                message is null || !route.Forwards(_letters[offset].Reason) || IsLeftToOriginal(offset) ? ([], null, 0L)
-                : _letters[offset].FixedTargets is { } chosen ? (chosen, null, 0L)
+            var found =
+                message is null || !route.Forwards(_letters[offset].Reason) || IsLeftToOriginal(offset) ? new([], null)
+                : _letters[offset].FixedTargets is { } chosen ? new(chosen, null)
                 : route.Find(message.Value);
-            pauseMs = throttleMs;
+            if (found.IsUnroutable && !MayWaitForRoute(_letters[offset]))
+                found = route.Park(found, services.RequestDeadLetterQueue);
+            (var targets, var denial, pauseMs) = found;
             if (queue.IsDelayQueue)
                 RemoveServedByCopies(offset, targets);
             _unrouted.Dequeue();
@@ -404,7 +415,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             }
             else
             {
-                _denial = _denied.Count == 0 ? (denial, acls, topologyVersion, 0) : _denial;
+                var reason = found.IsUnroutable ? WaitReasons.DeadLettersUnroutable(denial) : WaitReasons.DeadLettersDenied(denial);
+                _denial = _denied.Count == 0 ? (reason, acls, topologyVersion, 0) : _denial;
+                _denial.Reason = _denial.Reason.Code == WaitCode.Unroutable ? reason : _denial.Reason;
                 _denial.RetryAtMs = monotonicMs + (_denied.Count / DeniedPerRetryMs);
                 _denied.Enqueue(offset);
             }
@@ -419,6 +432,18 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         _routeAtMs = monotonicMs + Math.Max(pauseMs, Node.Queues.Services.Producer.Owners.ChargeProduced(route.Payer, writtenBytes));
         // The queue may have more messages to give up.
         wake();
+    }
+
+    /// <summary>Returns whether an unroutable letter may still wait here, and if so schedules its parking.</summary>
+    private bool MayWaitForRoute(Letter letter)
+    {
+        // Whole minutes, because each deadline rereads all waiting letters.
+        const long StepMs = TimeSpan.MillisecondsPerMinute;
+        letter.ParkAtMs ??= (Node.MonotonicMs + RouteWaitMs) / StepMs * StepMs;
+        if (Node.MonotonicMs >= letter.ParkAtMs || _denied.Count >= UnroutableMax)
+            return false;
+        _parkAtMs = Math.Min(_parkAtMs, letter.ParkAtMs.Value);
+        return true;
     }
 
     private void Enter(long offset, AmqpMessage? message, List<AmqpQueue> targets)
@@ -472,7 +497,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     {
         var reason =
             _cycles is { HasPaused: true } ? CycleBreaker.Reason
-            : _denied.Count > 0 ? WaitReasons.DeadLettersDenied(_denial.Reason)
+            : _denied.Count > 0 ? _denial.Reason
             : _outboxes.Values.Select(outbox => outbox.Obstacle).FirstOrDefault(obstacle => obstacle is not null);
         if (reason == _waitReason)
             return;
@@ -516,6 +541,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         public long NotBeforeMs => notBeforeMs;
 
         public int OutboxCount { get; set; }
+
+        /// <summary>The monotonic time at which the letter is parked; null unless it was unroutable.</summary>
+        public long? ParkAtMs { get; set; }
 
         /// <summary>The outboxes whose tails contain this letter; null if it was never in a tail.</summary>
         public List<DeadLetterOutbox>? Tails { get; set; }

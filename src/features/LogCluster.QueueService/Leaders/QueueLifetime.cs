@@ -9,8 +9,8 @@ namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
 /// Decides when a queue without consumers is deleted, because it is auto-delete or has expired. A queue with pending delayed messages
-/// counts as used until the last one is due. The dead-letter queue of a subscription expires once it is empty and the subscription
-/// is deleted. A restored copy of a delay queue expires after its last message. Only the loop of the queue leader calls it.
+/// counts as used until the last one is due. A parking queue, or the dead-letter queue of a subscription, expires once it is empty and
+/// its source is deleted. A restored copy of a delay queue expires after its last message. Only the queue leader calls it.
 /// </summary>
 internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardServices services, Action wake)
 {
@@ -44,7 +44,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
         var expiresMs =
             queue.Record.Copy is not null ? CleanupIntervalMs
             : Node.Image.RestoreSourceOf(queue.Record.Topic) is not null ? null
-            : ConfiguredExpiresMs ?? (AutoCreatedQueues.SubscriptionOf(queue.Name) is null ? null : CleanupIntervalMs);
+            : ConfiguredExpiresMs ?? (AutoCreatedQueues.ParentOf(queue) is null ? null : CleanupIntervalMs);
         if (expiresMs == _expiresMs)
             return;
         _expiresMs = expiresMs;

@@ -27,6 +27,10 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     public string? MissingQueue =>
         options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
 
+    /// <summary>Whether unroutable dead letters are retained. They would prevent the deletion of a temporary queue.</summary>
+    private bool RetainsUnroutable =>
+        ExchangeName is not null && queue is { IsDelayQueue: false, Record: { Node: < 0, IsAutoDelete: false } };
+
     private string? ExchangeName =>
         queue.IsDelayQueue ? queue.Record.Copy?.Exchange ?? queue.Record.DelayedExchange
         : options.OwnDeadLetterQueue is not null ? ""
@@ -55,21 +59,32 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.TargetsOf(waiting, queue, FindQueue) : null;
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
-    /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>
-    public (List<AmqpQueue> Targets, string? Denial, long PauseMs) Find(AmqpMessage message)
+    public RoutingResult Find(AmqpMessage message)
     {
         var work = new RoutingWork(RoutingTable.StepsMax);
         var keys = options.OwnDeadLetterQueue is { } own ? [own] : message.ListKeys();
-        var (targets, denial) = Find(message, keys, work);
+        var found = Find(message, keys, work);
         if (queue.Record.Copy is { } copy)
         {
             // The original delay queue serves the exchange's other queues.
-            var isRouted = targets.Exists(target => target.Name == copy.SavedQueue || target.Name == copy.Queue);
-            targets = isRouted && DeliveryDelays.TargetOf(queue.Record, FindQueue) is { } restored ? [restored] : [];
+            var isRouted = found.Targets.Exists(target => target.Name == copy.SavedQueue || target.Name == copy.Queue);
+            found = found with { Targets = isRouted && DeliveryDelays.TargetOf(queue.Record, FindQueue) is { } restored ? [restored] : [] };
         }
 
         var steps = work.ChargedSteps + RoutingTable.ChargedStepsOf(keys);
-        return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
+        return found with { PauseMs = node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps) };
+    }
+
+    /// <summary>Returns the parking queue as the target of an unroutable dead letter, or the reason why the letter must wait.</summary>
+    /// <param name="create">Starts creating the parking queue. Returns false once that has failed.</param>
+    public RoutingResult Park(RoutingResult unroutable, Func<AmqpQueue, bool> create)
+    {
+        if (options.ParkingQueue is not { } name)
+            return unroutable;
+        if (FindQueue(name) is not { } parking)
+            return create(queue) ? unroutable : new([], CannotCreate(name), unroutable.PauseMs);
+        var denial = FindDenial(queue.Record.Owner, [parking]);
+        return new(denial is null ? [parking] : [], denial, unroutable.PauseMs);
     }
 
     /// <summary>
@@ -81,34 +96,43 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     /// <summary>Returns the missing permission that blocks all messages, or null.</summary>
     public string? FindDenial() => FindDenial(EntriesOf((options.OwnDeadLetterQueue ?? options.DeadLetterKey) is { } key ? [key] : []));
 
-    private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, List<string> keys, RoutingWork work)
+    private RoutingResult Find(AmqpMessage message, List<string> keys, RoutingWork work)
     {
         var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(keys));
         if ((FindDenial(entries) ?? FindTopicDenial(message)) is { } denial)
-            return (targets, denial);
+            return new(targets, denial);
         if (entries is [] && options.OwnDeadLetterQueue is { } own)
-            return (targets, $"the queue '{own}' is missing, and a permission or limit prevents its automatic creation");
+            return new(targets, CannotCreate(own));
 
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.AreDeliverable)
-            return (targets, null);
+            return new(targets, null);
         var closed = entries is [AmqpExchange exchange] ? topology.Route(exchange, keys, message.Properties, targets, work) : null;
         if (work.IsExceeded)
-            return (targets, $"they are too costly to route with the bindings of {entries[0]}");
+            return new(targets, $"they are too costly to route with the bindings of {entries[0]}");
         if (closed is not null && targets is [])
-            return (targets, $"the user who created their route to {closed} no longer has the required permission");
+            return new(targets, $"the user who created their route to {closed} no longer has the required permission");
         if (
             Payer is { } sender
             && new AmqpAccess(node.Services.Authorizer, sender.Caller, sender.Request).FindForbiddenTopic(targets, keys) is { } topic
         )
-            return ([], $"{sender.Caller.Principal} has no write topic permission for '{Excerpt.Of(topic)}'");
+            return new([], $"{sender.Caller.Principal} has no write topic permission for '{Excerpt.Of(topic)}'");
         targets.AddRange(entries.OfType<AmqpQueue>());
-        if (targets is [] && new QueueArguments(queue.Arguments).IsAutoCreated)
-            return (targets, $"the dead-letter exchange '{ExchangeName}' is missing, or routes them to no queue");
+        if (targets is [] && RetainsUnroutable)
+        {
+            return new(targets, $"the dead-letter exchange '{ExchangeName}' is missing, or routes them to no queue")
+            {
+                IsUnroutable = !new QueueArguments(queue.Arguments).IsAutoCreated,
+            };
+        }
+
         var circle = options.OwnDeadLetterQueue is null ? DeadLetters.QueuesOfCircle(message) : [];
         targets.RemoveAll(target => circle.Contains(target.Name));
-        return (targets, null);
+        return new(targets, null);
     }
+
+    private static string CannotCreate(string name) =>
+        $"the queue '{name}' is missing, and a permission or limit prevents its automatic creation";
 
     private AmqpQueue? FindQueue(string name) => topology.FindQueue(queue.VirtualHost, name);
 
@@ -147,7 +171,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
     private Protection ProtectionOf(Destination entry) =>
         entry is not AmqpQueue named ? entry.Protection
-        : named.Name == AutoCreatedQueues.DeadLetterQueueOf(queue.Name)
+        : named.Name == AutoCreatedQueues.DeadLetterQueueOf(queue.Name) || named.Name == options.ParkingQueue
             ? named.DirectProtection with
             {
                 NeedsResource = named.Protection.NeedsResource,
@@ -168,4 +192,13 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
         return entries;
     }
+}
+
+/// <summary>The outcome of routing one dead letter or due message. Without a target or a denial, the message is discarded.</summary>
+/// <param name="Denial">A clause that explains why the message must wait, or null.</param>
+/// <param name="PauseMs">How long the caller must pause after expensive routing.</param>
+internal readonly record struct RoutingResult(List<AmqpQueue> Targets, string? Denial, long PauseMs = 0)
+{
+    /// <summary>Whether the denial is a declared queue's missing exchange or binding, which the application may intend.</summary>
+    public bool IsUnroutable { get; init; }
 }

@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
@@ -14,6 +15,10 @@ internal static class AutoCreatedQueues
     public const int DeliveryLimit = 10;
 
     private const string DeadLetterSuffix = ".DLQ";
+    private const string ParkingSuffix = ".no-route" + DeadLetterSuffix;
+
+    /// <summary>How long unroutable dead letters are parked. It is limited, because some applications drop messages this way.</summary>
+    private const long ParkingTtlMs = 7 * TimeSpan.MillisecondsPerDay;
 
     /// <summary>
     /// The delay before an automatic dead-letter queue redelivers a rejected message. Such queues never discard rejected messages.
@@ -24,15 +29,39 @@ internal static class AutoCreatedQueues
     public static string? DeadLetterQueueOf(string name) =>
         name.EndsWith(DeadLetterSuffix, StringComparison.Ordinal) ? null : name + DeadLetterSuffix;
 
+    /// <summary>
+    /// Returns the name of the queue that parks the dead letters which a queue's dead-letter exchange does not route. Returns null if the
+    /// source keeps them: a link created it, it reads a Kafka topic or a subscription, or its name allows no suffix.
+    /// </summary>
+    public static string? ParkingQueueOf(QueueRecord source) =>
+        source is { OwnsTopic: true, Subscription: null }
+        && !new QueueArguments(new(source.Arguments)).IsAutoCreated
+        && !source.Name.StartsWith("amq.", StringComparison.Ordinal)
+        && IsValidName(source.Name + ParkingSuffix)
+            ? source.Name + ParkingSuffix
+            : null;
+
+    /// <summary>Returns the name of the queue whose unroutable dead letters a queue of this name parks, or null.</summary>
+    public static string? ParkedSourceOf(string name) =>
+        name.EndsWith(ParkingSuffix, StringComparison.Ordinal) ? name[..^ParkingSuffix.Length] : null;
+
+    public static FieldTable ParkingArguments { get; } = FieldTable.Of(Field.Of(Argument, true), Field.Of("x-message-ttl", ParkingTtlMs));
+
     /// <summary>Returns the name of the subscription queue whose dead letters a queue stores; null for any other queue.</summary>
     public static string? SubscriptionOf(string deadLetterQueue) =>
         Subscription.OwnsName(deadLetterQueue) && DeadLetterQueueOf(deadLetterQueue) is null
             ? deadLetterQueue[..^DeadLetterSuffix.Length]
             : null;
 
-    /// <summary>Returns whether a queue is the dead-letter queue of a subscription that was deleted.</summary>
+    /// <summary>
+    /// Returns the source of a dead-letter queue that expires once it is empty and that source is deleted; null for any other queue.
+    /// </summary>
+    public static string? ParentOf(AmqpQueue queue) =>
+        SubscriptionOf(queue.Name) ?? (new QueueArguments(queue.Arguments).IsAutoCreated ? ParkedSourceOf(queue.Name) : null);
+
+    /// <summary>Returns whether the <see cref="ParentOf"/> a queue was deleted.</summary>
     public static bool IsOrphaned(AmqpQueue queue, Func<string, string, AmqpQueue?> findQueue) =>
-        SubscriptionOf(queue.Name) is { } source && findQueue(queue.VirtualHost, source) is null;
+        ParentOf(queue) is { } source && findQueue(queue.VirtualHost, source) is null;
 
     public static FieldTable ArgumentsOf(string name)
     {

@@ -62,6 +62,7 @@ internal sealed class QueueOptions
             (DeadLetterKey, DeadLetterOwner) = (null, queue.Owner);
         }
 
+        ParkingQueue = DeadLetterExchange is null || queue.IsAutoDelete ? null : AutoCreatedQueues.ParkingQueueOf(queue);
         var behavior = QueueBehavior.Of(queue);
         CountsReturns = arguments.IsQuorum && !behavior.FollowsRabbit43;
         var isSubscription = queue.Subscription is not null;
@@ -168,6 +169,12 @@ internal sealed class QueueOptions
     /// a declared quorum queue, which has no <see cref="DeadLetterExchange"/> then, it receives those at the default delivery limit.
     /// </summary>
     public string? OwnDeadLetterQueue { get; }
+
+    /// <summary>The name of the queue that is created on demand for dead letters that the exchange does not route, or null.</summary>
+    public string? ParkingQueue { get; }
+
+    /// <summary>The name of the queue that the broker creates for this queue's dead letters, or null. There is at most one.</summary>
+    public string? AutomaticQueue => OwnDeadLetterQueue ?? ParkingQueue;
 
     /// <summary>Whether rejected messages are requeued, because this is the dead-letter queue of an auto-created queue.</summary>
     public bool KeepsRejected { get; }

@@ -24,6 +24,7 @@ public abstract record Finding
                 or CatalogDropped
                 or AccessKeysDropped
                 or OwnersDropped
+                or MessagesWait { Work.IsTopic: false, Reason.Code: WaitCode.Unroutable }
                 or DeadLettersOrphaned
                 or DeadLettersWaiting
                 or ClientStranded

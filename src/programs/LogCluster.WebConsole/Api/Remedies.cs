@@ -128,6 +128,7 @@ internal static class Remedies
         reason.Code switch
         {
             WaitCode.PermissionDenied => [new(RemedyKind.Grant)],
+            WaitCode.Unroutable when !work.IsTopic => [],
             WaitCode.Unroutable => [Configure(work.Name, ExchangeClient.BindingsKey), Configure(work.Name, ExchangeClient.DeadLetterKey)],
             WaitCode.Undecided or WaitCode.RecordRejected => [Configure(work.Name, ExchangeClient.DeadLetterKey)],
             WaitCode.DiskFull => [Configure(work.Name, "retention.ms")],
