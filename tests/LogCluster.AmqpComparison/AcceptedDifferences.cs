@@ -14,6 +14,13 @@ internal static class AcceptedDifferences
             "A consumer cannot take the tag of the consumer of direct replies, since the client could not tell their deliveries apart.",
             result => result.Ours.Sent.Contains(" consumer=r") && result.Ours.Received.Contains("code=530 class=60 method=20")
         ),
+        ("A deletion with if-empty spares unacknowledged messages. RabbitMQ counts only the ready ones.", result =>
+            result.Ours.Sent.Split(' ') is [_, "queue.delete", ..]
+            && result.Ours.Sent.Contains("if-empty")
+            && result.Ours.Received.Contains("code=406 class=50 method=40")
+            && !result.Theirs.Received.Contains("code=")
+            && (result.History.Contains("basic.deliver") || result.History.Contains("basic.get-ok"))
+        ),
         ("Messages that return together leave again in the order of their queue. RabbitMQ returns them consumer by consumer.", result =>
             result.Ours.Sent.Split(' ') is [_, "basic.nack" or "basic.recover" or "basic.recover-async" or "tx.commit", ..]
             && result.Ours.Counts == result.Theirs.Counts

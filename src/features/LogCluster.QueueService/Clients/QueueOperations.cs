@@ -8,6 +8,7 @@ using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -104,18 +105,48 @@ internal sealed class QueueOperations(ClientSession session)
             throw new AmqpException(ReplyCode.AccessRefused, $"{queue} is a topic, and delete.topic.enable is false");
         // A queue without a leader can still be deleted.
         var counts = ifEmpty || ifUnused ? await CountAsync(queue, purges: false) : await TryCountAsync(queue, purges: false) ?? new();
-        if (ifEmpty && counts.Messages > 0)
-            throw AmqpException.Precondition($"{queue} not empty");
-        if (ifEmpty && counts.HasDeadLetters)
-            throw AmqpException.Precondition($"{queue} not empty: its dead letters have not reached their target queues");
+        if (ifEmpty)
+            RequireEmpty(queue, counts);
         if (ifUnused && counts.Consumers > 0)
             throw AmqpException.Precondition($"{queue} in use");
         if (!force)
             await session.FlushBeforeDeletionAsync(queue, queue);
-        await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
+        // An older topology leader would take a seal for a deletion.
+        if (ifEmpty && Node.Image.IsFinalizedAt(ReleaseLevel.V013))
+            await DeleteSealedAsync(queue);
+        else
+            await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
         session.ExclusiveQueues.Remove(name);
         session.Permissions.Audit($"deleted {queue} with {counts.Messages} ready messages");
         return counts.Messages;
+    }
+
+    private static void RequireEmpty(AmqpQueue queue, QueueCounts counts)
+    {
+        if (counts.Messages > 0)
+            throw AmqpException.Precondition($"{queue} not empty");
+        if (counts.HasDeadLetters)
+            throw AmqpException.Precondition($"{queue} not empty: its dead letters have not reached their target queues");
+        if (counts.HasUnfinished)
+            throw AmqpException.Precondition($"{queue} not empty: it has unacknowledged, uncommitted or retrying messages");
+    }
+
+    /// <summary>Deletes a queue unless a message has arrived since it was counted; see <see cref="QueueSeals"/>.</summary>
+    private async Task DeleteSealedAsync(AmqpQueue queue)
+    {
+        var seal = Node.NewId();
+        await session.ChangeAsync(QueueSeals.ChangeOf(queue.Id, seal, SealStep.Seal));
+        try
+        {
+            RequireEmpty(queue, await CountAsync(queue, purges: false));
+        }
+        catch (AmqpException)
+        {
+            await session.ChangeAsync(QueueSeals.ChangeOf(queue.Id, seal, SealStep.Unseal));
+            throw;
+        }
+
+        (await session.ChangeAsync(QueueSeals.ChangeOf(queue.Id, seal, SealStep.Delete))).ThrowIfRefused();
     }
 
     /// <summary>Makes one attempt to declare a queue. Returns its counts, or null while it has no leader or is being deleted.</summary>
@@ -355,6 +386,7 @@ internal sealed class QueueOperations(ClientSession session)
                 Messages = parts.Sum(part => part!.Messages),
                 Consumers = parts[0]!.Consumers,
                 HasDeadLetters = parts.Exists(part => part!.HasDeadLetters),
+                HasUnfinished = parts.Exists(part => part!.HasUnfinished),
             };
     }
 }

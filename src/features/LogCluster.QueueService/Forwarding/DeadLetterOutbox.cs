@@ -13,7 +13,8 @@ namespace LogCluster.QueueService.Forwarding;
 
 /// <summary>
 /// Feeds the dead letters of a <see cref="DeadLetterRouter"/> for one target queue partition to a <see cref="Shipper"/>. An in-memory queue
-/// cannot deduplicate batches, so it receives ordinary publishes. A deleted queue counts as having accepted its letters.
+/// cannot deduplicate batches, so it receives ordinary publishes. A deleted queue counts as having accepted its letters, unless the
+/// deletion required an empty queue.
 /// <see cref="OutboxLetters"/> stores the letters, <see cref="OutboxReader"/> reads them, and <see cref="OutboxTarget"/> tracks their
 /// destination.
 /// </summary>
@@ -213,8 +214,14 @@ internal sealed class DeadLetterOutbox : IShipmentSource
         return IsEmpty ? null : ShipmentOf(messages is [] ? LeaveUnread(1, target!) : RecordsOf(messages, target!), target!, topic!.Id);
     }
 
-    public Task<ErrorCode> SendAsync(OutgoingBatch batch, Func<OutgoingBatch, Task<ErrorCode>> send) =>
-        _unread is { } unread ? SendUnreadAsync(unread, records => send(batch with { Records = records })) : send(batch);
+    public async Task<ErrorCode> SendAsync(OutgoingBatch batch, Func<OutgoingBatch, Task<ErrorCode>> send)
+    {
+        var error = await (
+            _unread is { } unread ? SendUnreadAsync(unread, records => send(batch with { Records = records })) : send(batch)
+        );
+        var isDiscarded = error == ErrorCode.None && !await QueueSeals.MayConfirmAsync(_stored.Queue, _services.Topology, Node);
+        return isDiscarded ? ErrorCode.UnknownTopicId : error;
+    }
 
     public void Store(Shipment? shipment)
     {

@@ -290,13 +290,19 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>Records that a letter has moved from the tail of an outbox into its list.</summary>
     public void OnListed(long offset, DeadLetterOutbox outbox) => _letters[offset].Tails!.Remove(outbox);
 
-    /// <summary>Records that a letter has left an outbox, and completes the letter if that was its last outbox.</summary>
-    public void OnLeft(long offset, bool hasArrived)
+    /// <summary>
+    /// Records that a letter has left an outbox, and completes the letter if that was its last outbox. It is routed again if all its
+    /// targets were deleted with if-empty.
+    /// </summary>
+    public void OnLeft(long offset, Uuid target, bool hasArrived)
     {
         var letter = _letters[offset];
         Invariant.Check(letter.OutboxCount > 0);
-        if (--letter.OutboxCount == 0)
+        letter.IsHandedOver |= !hasArrived || !services.Topology.WasDeletedIfEmpty(target);
+        if (--letter.OutboxCount == 0 && (letter.IsHandedOver || queue.IsDelayQueue))
             Finish(offset, hasDeadLetter: hasArrived);
+        else if (letter.OutboxCount == 0)
+            _unrouted.Enqueue(offset);
     }
 
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
@@ -465,7 +471,11 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         Node.Metrics?.Forwarded.Add(1);
         var budget = Node.Budgets.Queues;
-        if (letter.Tails is not null || message is not { Bytes.Length: <= KeptLetterBytesMax } small || budget.FreeBytes < budget.UsedBytes)
+        if (
+            letter is not { Tails: null, Kept: null }
+            || message is not { Bytes.Length: <= KeptLetterBytesMax } small
+            || budget.FreeBytes < budget.UsedBytes
+        )
             return;
         letter.Kept = small.Unpooled();
         _keptBytes += small.MemoryBytes;
@@ -544,6 +554,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         /// <summary>The monotonic time at which the letter is parked; null unless it was unroutable.</summary>
         public long? ParkAtMs { get; set; }
+
+        /// <summary>Whether a target has accepted the letter, or the letter was purged.</summary>
+        public bool IsHandedOver { get; set; }
 
         /// <summary>The outboxes whose tails contain this letter; null if it was never in a tail.</summary>
         public List<DeadLetterOutbox>? Tails { get; set; }

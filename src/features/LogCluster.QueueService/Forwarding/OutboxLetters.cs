@@ -62,7 +62,7 @@ internal sealed class OutboxLetters(DeclaredNotes.StoredOutbox state, DeadLetter
         var keptCount = Math.Max(1, state.SentCount);
         for (; state.Offsets.Count > keptCount || _tail.Count > 0; ListTail(keptCount + LettersPerBatch))
         {
-            state.Offsets[keptCount..].ForEach(offset => router.OnLeft(offset, hasArrived: false));
+            state.Offsets[keptCount..].ForEach(offset => router.OnLeft(offset, state.Queue, hasArrived: false));
             state.Offsets.RemoveRange(keptCount, state.Offsets.Count - keptCount);
         }
     }
@@ -70,7 +70,7 @@ internal sealed class OutboxLetters(DeclaredNotes.StoredOutbox state, DeadLetter
     /// <summary>Removes letters that count as delivered.</summary>
     public void RemoveFirst(int count)
     {
-        First(count).ForEach(offset => router.OnLeft(offset, hasArrived: true));
+        First(count).ForEach(offset => router.OnLeft(offset, state.Queue, hasArrived: true));
         state.Offsets.RemoveRange(0, count);
         RefillList();
     }

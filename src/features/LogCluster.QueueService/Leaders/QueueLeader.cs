@@ -432,11 +432,7 @@ internal sealed class QueueLeader
             case CountMessages or PurgeMessages:
                 // A queue that may have confirmed messages must not seem empty, or purged.
                 var uncertainCount = _store.UncertainCount;
-                var counts = new QueueCounts
-                {
-                    Messages = uncertainCount + _store.Drive(_store.CountReady),
-                    Consumers = _consumers.ConsumerCount,
-                };
+                var counts = Meter.Count(uncertainCount, _consumers.ConsumerCount);
                 var isDone = request.Body is CountMessages || (uncertainCount == 0 && await PurgeAsync(counts));
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
                 _router.AfterArrival(() => _links.Respond(request, isDone ? _router.WithDeadLetters(counts) : null));

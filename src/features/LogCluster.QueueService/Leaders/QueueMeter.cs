@@ -39,6 +39,21 @@ internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
         _events.Sample(monotonicMs);
     }
 
+    /// <summary>Returns the counts that a declaration, a purge or a deletion reports.</summary>
+    /// <param name="uncertainCount">See <see cref="IQueueStore.UncertainCount"/>.</param>
+    public QueueCounts Count(long uncertainCount, int consumerCount)
+    {
+        // This comes first, so that a transaction which commits in between is counted as ready.
+        var hasOpenTransaction = store.HasOpenTransaction;
+        return store.Drive(window => new QueueCounts
+        {
+            Messages = uncertainCount + store.CountReady(window),
+            Consumers = consumerCount,
+            HasUnfinished =
+                hasOpenTransaction || window.AcquiredCount + window.WaitingCount > window.Dead.WaitingCount + window.Dead.RoutedCount,
+        });
+    }
+
     /// <summary>Returns the event counts and rates, and the number and size of the queue's messages.</summary>
     public SurveyResult.LeaderFacts Describe()
     {

@@ -8,8 +8,8 @@ namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
 /// Writes the messages of all local connections to one queue partition, in order. Small messages accumulate while a batch is in
-/// flight. It retries as long as the queue exists. As in RabbitMQ, a deleted queue counts as having accepted its messages.
-/// Thread-safe.
+/// flight. It retries as long as the queue exists. As in RabbitMQ, a deleted queue counts as having accepted its messages, unless the
+/// deletion required an empty queue (<see cref="QueueSeals"/>). Thread-safe.
 /// </summary>
 internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, AmqpContext node)
 {
@@ -128,8 +128,13 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         {
             if (batch != SentAhead && !await guard.AdmitAsync(queue, batch))
                 return 0;
-            return await node.RetryAsync(WriteRetries, RetryPolicy.NoDeadline, () => AttemptAsync(batch), static count => count is not null)
-                ?? 0;
+            var taken = await node.RetryAsync(
+                WriteRetries,
+                RetryPolicy.NoDeadline,
+                () => AttemptAsync(batch),
+                static count => count is not null
+            );
+            return taken > 0 && await QueueSeals.MayConfirmAsync(queue.Id, topology, node) ? taken.Value : 0;
         }
         catch (Exception e)
         {

@@ -22,6 +22,9 @@ internal interface IQueueStore
     /// </summary>
     long UncertainCount => 0;
 
+    /// <summary>Whether an open transaction hides the end of the log.</summary>
+    bool HasOpenTransaction => false;
+
     /// <summary>Whether the log's disk is short of space.</summary>
     bool IsShortOfSpace => false;
 

@@ -23,6 +23,9 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
 {
     private const int RetryPauseMs = 50;
 
+    /// <summary>The number of deletions with if-empty that are remembered for the writes that were in flight.</summary>
+    private const int SealedDeletionsMax = 4_096;
+
     /// <summary>The time that a failover may take after the session of the former leader has timed out.</summary>
     private const int FailOverMs = 5_000;
 
@@ -31,6 +34,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     private readonly Lock _lock = new();
     private readonly OffsetMonitor _applied = new(node.Time, initialOffset: -1);
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
+    private readonly Queue<Uuid> _sealedDeletions = new();
     private volatile Topology _state = new();
     private long _seenOffset;
     private long _version;
@@ -139,6 +143,13 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     {
         lock (_lock)
             return IfReady(_state.Find(queue))?.Options;
+    }
+
+    /// <summary>Returns whether a queue was recently deleted under a seal; see <see cref="QueueSeals"/>.</summary>
+    public bool WasDeletedIfEmpty(Uuid queue)
+    {
+        lock (_lock)
+            return FindQueue(queue) is null && _sealedDeletions.Contains(queue);
     }
 
     /// <summary>Returns whether an operator policy limits the length of any queues in a virtual host.</summary>
@@ -270,7 +281,14 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             {
                 Destination? former;
                 lock (_lock)
+                {
                     former = state.Apply(records.Current.Key.Span, records.Current.Value.Span);
+                    if (IfReady(former) is { Record.Seal.IsZero: false } && IfReady(state.Find(former!.Id)) is null)
+                        _sealedDeletions.Enqueue(former.Id);
+                    if (_sealedDeletions.Count > SealedDeletionsMax)
+                        _sealedDeletions.Dequeue();
+                }
+
                 if (IfReady(former) is { } queue && FindQueue(queue.Id) is null)
                     onQueueDeleted(queue.Id);
             }

@@ -150,6 +150,11 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 return Refusal(ReplyCode.PreconditionFailed, $"{exchange} in use");
             case AmqpQueue queue when removal.IsFromLeader && queue.LeaderOf(0, node) != sender:
                 return Refusal(ReplyCode.PreconditionFailed, $"{queue} has another leader");
+            case AmqpQueue queue when removal.Step != SealStep.Delete:
+                ChangeSeal(queue, removal);
+                break;
+            case AmqpQueue { Phase: QueuePhase.Ready } queue when !removal.Seal.IsZero && removal.Seal != queue.Record.Seal:
+                return Refusal(ReplyCode.PreconditionFailed, $"{queue} may not be empty: the check took too long, or ran twice at once");
             case AmqpQueue queue when removal.IfUnused && !AutoCreatedQueues.IsOrphaned(queue, State.FindQueue):
                 return Refusal(ReplyCode.PreconditionFailed, $"{queue} in use");
             case AmqpQueue { IsDelayQueue: true } queue
@@ -241,6 +246,15 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         }
 
         return null;
+    }
+
+    private void ChangeSeal(AmqpQueue queue, TopologyRemoval change)
+    {
+        if (queue.Phase != QueuePhase.Ready || (change.Step == SealStep.Unseal && change.Seal != queue.Record.Seal))
+            return;
+        var changed = CopyOf(queue.Record);
+        changed.Seal = change.Step == SealStep.Seal ? change.Seal : default;
+        Write(changed.Id, changed);
     }
 
     private void Unbind(AmqpBinding binding)

@@ -60,6 +60,12 @@ internal sealed class CommitWriter(
                 throw attempts.Fail($"the topic of {batch[0].Queue} rejected a message with {error}");
         }
 
+        foreach (var queue in sends.Select(send => send.Queue).DistinctBy(queue => queue.Id))
+        {
+            if (!await QueueSeals.MayConfirmAsync(queue.Id, topology, node))
+                throw attempts.Fail($"{queue} was deleted, or this node is stopping");
+        }
+
         return true;
     }
 
