@@ -192,6 +192,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqReque
             ["CreateTemporaryTopic"] = Declare,
             ["FindBindings"] = Bind,
             ["BindConsumerQueue"] = Bind,
+            ["YieldsToTopic"] = Publish,
             ["Take"] = Consume,
             ["Skip"] = Park,
             ["DeleteQueue"] = Delete,

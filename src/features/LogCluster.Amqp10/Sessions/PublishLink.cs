@@ -63,7 +63,9 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
 
     protected override async ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body)
     {
-        var address = await _publisher.ResolveAsync(AddressOf(sections));
+        if (_isUnspecified)
+            _target = await _publisher.FollowSubscribersAsync();
+        var address = await _publisher.ResolveTargetAsync(AddressOf(sections));
 
         // A reply to a client that has left must not roll back the work on its request.
         if (delivery.Transaction is not null && _publisher.HasVanished(address))

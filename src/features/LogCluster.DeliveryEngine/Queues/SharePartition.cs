@@ -157,6 +157,9 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>The persisted start offset. All records below it remain done after a failover.</summary>
     public long StoredStartOffset => _state.StartOffset;
 
+    /// <summary>Whether the declared queue ever had a consumer, as of the last state write.</summary>
+    public bool WasConsumed => _written.Notes?.WasConsumed == true;
+
     /// <summary>Whether the calling thread holds the lock, so that the simulator must not interleave other code.</summary>
     internal bool IsLockHeld => _lock.IsHeldByCurrentThread;
 

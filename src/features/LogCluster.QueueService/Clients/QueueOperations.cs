@@ -42,7 +42,7 @@ internal sealed class QueueOperations(ClientSession session)
     /// <summary>
     /// Creates a missing queue on first use, with the same checks as an explicit declaration; see <see cref="AutoCreatedQueues"/>.
     /// </summary>
-    public async Task AutoCreateAsync(string name, bool hasSingleActiveConsumer = false)
+    public async Task AutoCreateAsync(string name, bool hasSingleActiveConsumer = false, bool isTentative = false)
     {
         if (session.Topology.FindQueue(session.VirtualHost, name) is { } known)
         {
@@ -55,7 +55,7 @@ internal sealed class QueueOperations(ClientSession session)
 
         if (!Node.Config.AmqpAutoCreateQueuesEnable || Declarations.IsReserved(name))
             throw session.NotFound(Kind, name);
-        var request = QueueRequest.AutoCreating(name);
+        var request = QueueRequest.AutoCreating(name) with { IsTentative = isTentative };
         if (hasSingleActiveConsumer)
             request = request with { Arguments = FieldTable.Of([.. request.Arguments.Fields, Field.Of("x-single-active-consumer", true)]) };
         CheckArguments(name, request);
@@ -79,6 +79,17 @@ internal sealed class QueueOperations(ClientSession session)
         CheckArguments(name, request);
         _ = Plan(name, request, ResourceNames.OfQueue(session.VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash: false));
     }
+
+    /// <summary>
+    /// Returns whether this client's sends to a bare name go to the topic, although a queue has that name. A sender that precedes a topic's
+    /// subscribers creates such a queue. It yields to an exact subscription until it is consumed.
+    /// </summary>
+    public async Task<bool> YieldsToTopicAsync(string name) =>
+        session.Topology.FindQueue(session.VirtualHost, name) is { Record.IsTentative: true } queue
+        && session.Topology.HasExactSubscription(session.VirtualHost, name)
+        && session.Topology.FindExchange(session.VirtualHost, Subscription.Exchange) is { } topics
+        && session.Permissions.MayPublish(topics, name)
+        && (await CountAsync(queue, purges: false)).IsUntouched;
 
     /// <summary>Purges a queue and returns the number of dropped messages.</summary>
     public async Task<long> PurgeAsync(string name)
@@ -326,6 +337,7 @@ internal sealed class QueueOperations(ClientSession session)
             FollowsRabbit43 = arguments.IsAutoCreated
                 ? arguments.IsQuorum
                 : request.IsForLink || (arguments.IsQuorum && behavior.FollowsRabbit43),
+            IsTentative = request.IsTentative,
             Subscription = request.Subscription?.ToRecord(Node.NextRandom()),
         };
         var queue = new AmqpQueue(record);
@@ -387,6 +399,7 @@ internal sealed class QueueOperations(ClientSession session)
                 Consumers = parts[0]!.Consumers,
                 HasDeadLetters = parts.Exists(part => part!.HasDeadLetters),
                 HasUnfinished = parts.Exists(part => part!.HasUnfinished),
+                IsUntouched = parts.TrueForAll(part => part!.IsUntouched),
             };
     }
 }

@@ -14,6 +14,9 @@ public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, boo
     /// <summary>Whether the queue is created for an AMQP 1.0 link. Such queues may use reserved names, and support priorities.</summary>
     internal bool IsForLink { get; init; }
 
+    /// <summary>Whether a sender creates the queue for an address that may also mean a topic.</summary>
+    internal bool IsTentative { get; init; }
+
     internal Subscription? Subscription { get; init; }
 
     /// <summary>The request for a temporary queue with a generated name.</summary>

@@ -58,6 +58,10 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// <inheritdoc cref="AmqpAccess.MayAllowSomeName"/>
     public bool MayAllowSomeName(AclOperation operation, string host) => _access.MayAllowSomeName(operation, host);
 
+    /// <summary>Returns whether the client may publish to an exchange with a routing key. It does not audit a denial.</summary>
+    public bool MayPublish(AmqpExchange exchange, string key) =>
+        Allows(AclOperation.Write, exchange.Protection) && _access.PermitsKey(PermissionKind.Write, exchange, key);
+
     /// <summary>Throws if a topic permission forbids publishing (write) or binding (read) with a routing key.</summary>
     public void RequireKey(PermissionKind kind, AmqpExchange exchange, string key)
     {

@@ -49,6 +49,7 @@ internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
         {
             Messages = uncertainCount + store.CountReady(window),
             Consumers = consumerCount,
+            IsUntouched = consumerCount == 0 && !store.WasConsumed && window is { StartOffset: 0, DoneCount: 0, AcquiredCount: 0 },
             HasUnfinished =
                 hasOpenTransaction || window.AcquiredCount + window.WaitingCount > window.Dead.WaitingCount + window.Dead.RoutedCount,
         });

@@ -145,6 +145,9 @@ public readonly record struct LinkAddress(AddressKind Kind, string Name, string 
 
     /// <summary>Whether the subject of each message is its routing key.</summary>
     public bool RoutesBySubject { get; init; }
+
+    /// <summary>Whether the broker chose the kind, because a sender gave only a name.</summary>
+    public bool IsInferred { get; init; }
 }
 
 /// <summary>The kinds of <see cref="LinkAddress"/>.</summary>

@@ -28,6 +28,9 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     /// <summary>The address of the last message that had both a group and a duplicate id.</summary>
     private LinkAddress? _groupedWithIds;
 
+    /// <summary>The last resolved bare name, which is valid for one topology version.</summary>
+    private (long Version, LinkAddress Address) _resolved = (-1, default);
+
     /// <summary>A decaying maximum of the message sizes.</summary>
     private int _expectedBytes;
 
@@ -48,12 +51,39 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     public async Task<LinkAddress> OpenAsync(LinkAddress target)
     {
         await Session.WaitForTurnAsync();
-        _target = target = await ResolveAsync(target);
+        _target = target = await ResolveTargetAsync(target);
         await CreateIfMissingAsync(target);
         var (exchange, key) = RouteOf(target);
         if (!Exists(target))
             throw exchange.Length > 0 ? Session.NotFound("exchange", exchange) : Session.NotFound("queue", key);
         return target;
+    }
+
+    /// <summary>
+    /// Determines the kind of an unspecified address like <see cref="LinkEndpoint.ResolveAsync"/>, except for a queue that yields to
+    /// its topic (<see cref="QueueOperations.YieldsToTopicAsync"/>).
+    /// </summary>
+    public async ValueTask<LinkAddress> ResolveTargetAsync(LinkAddress address)
+    {
+        if (address.Kind != AddressKind.Unspecified)
+            return address;
+        await Session.WaitForTopologyAsync();
+        var version = Session.Topology.Version;
+        if (_resolved.Version == version && _resolved.Address.Name == address.Name)
+            return _resolved.Address;
+        var resolved = (await ResolveAsync(address)) with { IsInferred = true };
+        if (resolved.Kind == AddressKind.AutoCreatedQueue && await new QueueOperations(Session).YieldsToTopicAsync(address.Name))
+            resolved = resolved with { Kind = AddressKind.Topic };
+        _resolved = (version, resolved);
+        return resolved;
+    }
+
+    /// <summary>Switches a link with a bare name from its queue to the topic, once that queue yields. Returns the link's target.</summary>
+    public async ValueTask<LinkAddress> FollowSubscribersAsync()
+    {
+        if (_target is { Kind: AddressKind.AutoCreatedQueue } queue)
+            _target = await ResolveTargetAsync(queue with { Kind = AddressKind.Unspecified });
+        return _target!.Value;
     }
 
     /// <summary>Waits until the quota, the memory budget and the topology allow the next <see cref="Publish"/>.</summary>
@@ -186,7 +216,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
             return;
         await Session.WaitForTopologyAsync();
         if (!Exists(address))
-            await new QueueOperations(Session).AutoCreateAsync(address.Name);
+            await new QueueOperations(Session).AutoCreateAsync(address.Name, isTentative: address.IsInferred);
     }
 
     private void ReleaseReservation()

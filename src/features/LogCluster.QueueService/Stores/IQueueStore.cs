@@ -22,6 +22,9 @@ internal interface IQueueStore
     /// </summary>
     long UncertainCount => 0;
 
+    /// <summary>Whether the stored state says that the queue once had a consumer.</summary>
+    bool WasConsumed => false;
+
     /// <summary>Whether an open transaction hides the end of the log.</summary>
     bool HasOpenTransaction => false;
 

@@ -27,6 +27,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public long UncertainCount => Math.Max(0, share.InheritedEndOffset - share.Source.HighWatermark.Current);
 
+    public bool WasConsumed => share.WasConsumed;
+
     public bool HasOpenTransaction => share.Source.HighWatermark.Current > Drive(window => share.Log.EndFor(window.Settings.Scan));
 
     /// <summary>Whether a failed open would fail again, because the share state is unavailable.</summary>
