@@ -185,6 +185,8 @@ public static class FindingText
             Finding.MessagesWait f => $"records of {(f.Work.IsTopic ? "exchange" : "group")} {f.Work.Name} are blocked: {f.Reason}",
             Finding.DeadLettersOrphaned f => $"{f.Queue} has {Plural.Of(f.Count, "dead letter")} of a deleted subscription. Move "
                 + $"{Them(f.Count)} with logctl queues move, or run: logctl queues delete {QueueText.WordsFor(f.Queue, f.Vhost)}",
+            Finding.DeadLettersParked f => $"the automatic dead-letter queue {f.Queue} has {Plural.Of(f.Count, "message")}. Fix the cause, "
+                + $"and run: logctl queues redrive {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.RightLost f =>
                 $"an owner of {f.Work} no longer has a required permission: {f.Denial}. Grant it, or reapply the setting as another user",
             Finding.RouteStopped f => f.Description,

@@ -52,6 +52,16 @@ public sealed class SubscriptionHealthTests
         Assert.IsType<Finding.TopicShadowed>(Assert.Single(SubscriptionChecks.Find([stray, subscriber], [])));
     }
 
+    [Fact]
+    public void An_automatic_dead_letter_queue_with_messages_is_a_warning()
+    {
+        var empty = QueueOf("jobs.DLQ", isAutoCreated: true) with { IsAutomaticDeadLetterQueue = true };
+
+        Assert.Empty(SubscriptionChecks.Find([empty], []));
+        var finding = Assert.Single(SubscriptionChecks.Find([empty with { Figures = new(Ready: 2, 0, 0) }], []));
+        Assert.Equal((new Finding.DeadLettersParked("jobs.DLQ", "/", 2), true), (finding, finding.IsWarning));
+    }
+
     private static AmqpQueueRow QueueOf(string name, bool isAutoCreated) =>
         new("/", name, "jobs", "jobs")
         {

@@ -26,6 +26,7 @@ public sealed class OrphanedDeadLetterTests(AmqpFixture node) : IClassFixture<Am
         await new SenderLink(session, "sender", "/exchanges/amq.topic/prices").SendAsync(new("poison"));
         subscriber.Reject(await subscriber.ReceiveAsync());
         await Wait.UntilAsync(async () => (await OutputAsync("queues list")).Contains("audit.DLQ", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => (await OutputAsync("health")).Contains("audit.DLQ has 1 message", StringComparison.Ordinal));
         Assert.DoesNotContain(Warning, await OutputAsync("health"));
 
         await subscriber.CloseAsync();

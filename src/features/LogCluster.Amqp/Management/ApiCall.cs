@@ -31,12 +31,12 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public ClusterSurvey Survey => new(frontend);
 
-    public SessionPermissions Permissions { get; } = new(frontend.Node, request.Caller);
+    public SessionPermissions Permissions { get; } = new(frontend, request.Caller);
 
     public VirtualHostPermissions HostPermissions { get; } = new(frontend, request.Caller);
 
     /// <summary>Whether the caller had the administrator tag when the call began.</summary>
-    public bool IsAdministrator { get; } = new SessionPermissions(frontend.Node, request.Caller).HasTag(AmqpAccess.Administrator);
+    public bool IsAdministrator { get; } = new SessionPermissions(frontend, request.Caller).HasTag(AmqpAccess.Administrator);
 
     /// <summary>Whether guest may connect from any host, as in the RabbitMQ container image that this node replaces.</summary>
     public bool AdmitsGuest { get; init; }
@@ -47,7 +47,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     private bool Monitors => IsAdministrator || Permissions.HasTag("monitoring");
 
-    private SessionPermissions Viewer => field ??= new(frontend.Node, request.Caller) { HasEveryPermission = Monitors };
+    private SessionPermissions Viewer => field ??= new(frontend, request.Caller) { HasEveryPermission = Monitors };
 
     /// <summary>The JSON request body; empty before <see cref="ReadBodyAsync"/>.</summary>
     public JsonInput Body { get; private set; }

@@ -141,6 +141,8 @@ internal sealed class QueueCalls(ApiCall call)
             row["missing_dead_letter_exchange"] = exchange;
         if (queue.StoresTopic && AutoCreatedQueues.IsOrphaned(queue, call.Topology.FindQueue))
             row["orphaned"] = true;
+        if (DeadLetterAccess.SourcesOf(queue, call.Topology) is [_, ..])
+            row["automatic_dead_letter_queue"] = true;
         if (queue.Subscription is { } subscription)
             row["subscription"] = RowOf(subscription);
         if (queue.RequiredTopic is not null && !call.Topology.BindingsTo(queue).Exists(one => queue.IsTopicBinding(one.Source, one.Record)))

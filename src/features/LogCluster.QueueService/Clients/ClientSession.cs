@@ -36,7 +36,7 @@ internal sealed class ClientSession
         Strand = new(Node.Loop, owner);
         Alarm = new(Node.Time, Strand.Wake);
         Waits = new(Node, Alarm);
-        Permissions = new(Node, connection.Caller);
+        Permissions = new(frontend, connection.Caller);
         _hostPermissions = new(frontend, connection.Caller);
         Admission = new(frontend, user, virtualHost);
         InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing)

@@ -52,7 +52,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     )
     {
         if (user.Length > 0 && !hasEveryPermission)
-            new SessionPermissions(frontend.Node, caller).RequireUnblocked(virtualHost);
+            new SessionPermissions(frontend, caller).RequireUnblocked(virtualHost);
         using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
         var session = new DirectSession(frontend, link.Connection, virtualHost, user);
         session._session.Permissions.HasEveryPermission = hasEveryPermission;

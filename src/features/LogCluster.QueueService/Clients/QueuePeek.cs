@@ -24,7 +24,7 @@ internal sealed class QueuePeek(QueueFrontend frontend, LeaderTable leaders, Rpc
     /// <summary>The response size after which no further message is added.</summary>
     private const int ResponseBytesMax = 256 << 10;
 
-    private readonly SessionPermissions _permissions = new(frontend.Node, context.Sender.Caller);
+    private readonly SessionPermissions _permissions = new(frontend, context.Sender.Caller);
 
     private AmqpContext Node => frontend.Node;
 

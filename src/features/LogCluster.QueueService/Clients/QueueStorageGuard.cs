@@ -20,7 +20,7 @@ internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageA
     public bool Permits(Caller caller, AclOperation operation, Resource resource) => _storage.Permits(caller, operation, resource);
 
     public bool IsLockedOut(Caller caller, string topic) =>
-        new SessionPermissions(frontend.Node, caller).FindLockout(_storage.FindOwner(topic)?.VirtualHost) is not null;
+        new SessionPermissions(frontend, caller).FindLockout(_storage.FindOwner(topic)?.VirtualHost) is not null;
 
     public async ValueTask<Fault?> CheckCapacityAsync(string topic, int recordCount, Func<long, long, bool> fits)
     {

@@ -13,11 +13,11 @@ namespace LogCluster.QueueService.Clients;
 /// Authorizes all queue service operations of one client (decision 0042). ACLs have no exchange resource type, so an exchange is treated as
 /// the topic of the same name.
 /// </summary>
-internal sealed class SessionPermissions(AmqpContext node, Caller caller)
+internal sealed class SessionPermissions(QueueFrontend frontend, Caller caller)
 {
     private const string Request = "AMQP";
 
-    private AmqpAccess _access = new(node.Services.Authorizer, caller, Request);
+    private AmqpAccess _access = new(frontend.Node.Services.Authorizer, caller, Request);
 
     public bool IsUnlimited => _access.OfKafka.IsUnlimited;
 
@@ -28,14 +28,16 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         set => _access = _access with { HasEveryPermission = value };
     }
 
+    private AmqpContext Node => frontend.Node;
+
     private Access OfCluster => _access.OfKafka with { UsesOnlyAcls = false };
 
     /// <summary>Returns the stored <see cref="RouteOwner"/> for a declaration of this client; empty without an authorizer.</summary>
     /// <param name="isUnderPermission">Whether RabbitMQ permissions alone allow the declaration.</param>
     public string AsOwner(bool isUnderPermission) =>
-        isUnderPermission && node.Services.Authorizer.Policy is not null
+        isUnderPermission && Node.Services.Authorizer.Policy is not null
             ? RouteOwner.ForVirtualHost(caller)
-            : $"{RoutePermissions.AsOwner(caller, node.Services.Authorizer.Policy is not null)}";
+            : $"{RoutePermissions.AsOwner(caller, Node.Services.Authorizer.Policy is not null)}";
 
     /// <summary>Returns the owner value to store when this client creates a route between two queues or exchanges.</summary>
     public string AsOwnerOfRoute(Protection source, Protection target) =>
@@ -142,13 +144,13 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         var user = caller.Principal.Name;
         foreach (var limit in (string[])[AmqpLimits.Connections, AmqpLimits.Channels])
         {
-            if (AmqpLimits.Find(node.Image, new(CatalogKind.Limit, user, "", limit)) == 0)
+            if (AmqpLimits.Find(Node.Image, new(CatalogKind.Limit, user, "", limit)) == 0)
                 return $"has the limit {limit}=0";
         }
 
         return
             host is not null
-            && AmqpLimits.Find(node.Image, new(CatalogKind.Limit, "", host, AmqpLimits.Connections)) == 0
+            && AmqpLimits.Find(Node.Image, new(CatalogKind.Limit, "", host, AmqpLimits.Connections)) == 0
             && !IsUnlimited
             && !HasTag(AmqpAccess.Administrator)
             ? $"is locked out by its limit {AmqpLimits.Connections}=0"
@@ -197,24 +199,27 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     }
 
     /// <summary>
-    /// Throws unless the client may consume from the queue. A durable queue requires the same ACLs as a Kafka share consumer.
+    /// Throws unless the client may consume from the queue. A durable queue requires the same ACLs as a Kafka share consumer, and an
+    /// automatic dead-letter queue also those of its source.
     /// </summary>
     public void RequireReading(AmqpQueue queue)
     {
         Require(queue, AclOperation.Read, queue.Protection);
         if (!queue.IsInMemory)
             Require(queue, AclOperation.Read, queue.GroupProtection);
+        foreach (var source in IsUnlimited ? [] : DeadLetterAccess.ProtectionsOf(queue, frontend.Topology, Node))
+            Require(queue, AclOperation.Read, source);
     }
 
     public AmqpException Refusal(object subject, string denial) =>
         new(ReplyCode.AccessRefused, $"access to {subject} refused for user '{caller.Principal.Name}', who {denial}");
 
-    public void Audit(string change) => node.Services.Authorizer.Audit.Changed(caller, Request, change);
+    public void Audit(string change) => Node.Services.Authorizer.Audit.Changed(caller, Request, change);
 
     private AmqpException TopicRefusal(PermissionKind kind, Destination entry, string key)
     {
         var operation = kind == PermissionKind.Read ? AclOperation.Read : AclOperation.Write;
-        node.Services.Authorizer.Audit.Denied(
+        Node.Services.Authorizer.Audit.Denied(
             caller,
             Request,
             operation,

@@ -148,6 +148,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
             return null;
         var access = AmqpAccess.OfOwner(node.Services.Authorizer, stored, owner.Request);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);
+        foreach (var source in DeadLetterAccess.ProtectionsOf(queue, topology, node))
+            denial ??= access.FindDenial(AclOperation.Read, source);
         foreach (var entry in entries)
             denial ??= access.FindDenial(AclOperation.Write, ProtectionOf(entry));
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";

@@ -41,6 +41,9 @@ internal static class AutoCreatedQueues
             ? source.Name + ParkingSuffix
             : null;
 
+    /// <summary>Returns the name of the queue whose dead-letter queue has this name, or null.</summary>
+    public static string? SourceOf(string name) => DeadLetterQueueOf(name) is null ? name[..^DeadLetterSuffix.Length] : null;
+
     /// <summary>Returns the name of the queue whose unroutable dead letters a queue of this name parks, or null.</summary>
     public static string? ParkedSourceOf(string name) =>
         name.EndsWith(ParkingSuffix, StringComparison.Ordinal) ? name[..^ParkingSuffix.Length] : null;
@@ -49,9 +52,7 @@ internal static class AutoCreatedQueues
 
     /// <summary>Returns the name of the subscription queue whose dead letters a queue stores; null for any other queue.</summary>
     public static string? SubscriptionOf(string deadLetterQueue) =>
-        Subscription.OwnsName(deadLetterQueue) && DeadLetterQueueOf(deadLetterQueue) is null
-            ? deadLetterQueue[..^DeadLetterSuffix.Length]
-            : null;
+        Subscription.OwnsName(deadLetterQueue) ? SourceOf(deadLetterQueue) : null;
 
     /// <summary>
     /// Returns the source of a dead-letter queue that expires once it is empty and that source is deleted; null for any other queue.

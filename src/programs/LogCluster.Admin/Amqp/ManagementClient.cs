@@ -186,6 +186,7 @@ public sealed class ManagementClient(Cluster cluster)
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
             IsOrphaned = (bool?)row["orphaned"] == true,
+            IsAutomaticDeadLetterQueue = (bool?)row["automatic_dead_letter_queue"] == true,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
             Subscription = row["subscription"] is { } subscription ? SubscriptionOf(subscription) : null,
             HasOnlyUnmatched = (bool?)row["unmatched"] == true,
@@ -349,6 +350,9 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     /// <summary>Whether it is the dead-letter queue of a subscription that was deleted.</summary>
     public bool IsOrphaned { get; init; }
+
+    /// <summary>Whether the broker moves another queue's dead letters here, although no dead-letter exchange routes to it.</summary>
+    public bool IsAutomaticDeadLetterQueue { get; init; }
 
     public required string? MissingExchange { get; init; }
 

@@ -26,6 +26,7 @@ public abstract record Finding
                 or OwnersDropped
                 or MessagesWait { Work.IsTopic: false, Reason.Code: WaitCode.Unroutable }
                 or DeadLettersOrphaned
+                or DeadLettersParked
                 or DeadLettersWaiting
                 or ClientStranded
                 or TopologyNotReady
@@ -284,6 +285,9 @@ public abstract record Finding
 
     /// <summary>The dead-letter queue of a deleted subscription still has messages.</summary>
     public sealed record DeadLettersOrphaned(string Queue, string Vhost, long Count) : Finding;
+
+    /// <summary>An automatic dead-letter queue has messages. The broker created that queue, so the user may not know of it.</summary>
+    public sealed record DeadLettersParked(string Queue, string Vhost, long Count) : Finding;
 
     /// <summary>The owner of a binding or dead-letter target has lost a required permission.</summary>
     /// <param name="Denial">A clause that names the owner and the permission.</param>

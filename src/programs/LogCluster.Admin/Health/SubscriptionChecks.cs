@@ -4,7 +4,10 @@ using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of JMS subscriptions that miss messages, block their publishers or fill a disk, and of shadowed queue names.</summary>
+/// <summary>
+/// Warns of JMS subscriptions that miss messages, block their publishers or fill a disk, of shadowed queue names, and of messages in
+/// automatic dead-letter queues.
+/// </summary>
 internal static class SubscriptionChecks
 {
     private const long AbandonedBytesMax = 1_000_000_000;
@@ -25,6 +28,8 @@ internal static class SubscriptionChecks
                 yield return new Finding.QueueNameShadowed(queue.Name, queue.Vhost);
             if (queue.Figures is { Consumers: 0, Ready: > 0 } && IsAutoCreated(queue) && topics.Contains((queue.Vhost, queue.Name)))
                 yield return new Finding.TopicShadowed(queue.Name, queue.Vhost);
+            if (queue is { IsAutomaticDeadLetterQueue: true, IsOrphaned: false, Figures.Ready: > 0 and var count })
+                yield return new Finding.DeadLettersParked(queue.Name, queue.Vhost, count);
             if (queue is { IsUnbound: true, Subscription: { } unbound })
                 yield return new Finding.SubscriptionUnbound(unbound, queue.Name, queue.Vhost);
             if (queue is { IsFull: true, Subscription: { } slow })

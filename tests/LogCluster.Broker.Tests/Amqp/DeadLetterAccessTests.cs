@@ -1,0 +1,34 @@
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>Only a user who may read a queue may read its automatic dead-letter queue.</summary>
+public sealed class DeadLetterAccessTests : RabbitUserFixture
+{
+    private const int AccessRefused = 403;
+
+    [Theory]
+    [InlineData("jobs.DLQ", """{"x-auto-created":true}""")]
+    [InlineData("jobs.no-route.DLQ", """{"x-auto-created":true}""")]
+    [InlineData("jobs.DLQ", "{}")]
+    public void Reading_it_requires_read_permission_on_its_source(string queue, string arguments)
+    {
+        Expect(201, "admin", "PUT queues/bank/jobs", """{"durable":true,"arguments":{"x-queue-type":"quorum"}}""");
+        Expect(201, "admin", $"PUT queues/bank/{queue}", $$"""{"durable":true,"arguments":{{arguments}} }""");
+        Assert.True((bool?)Call("admin", $"GET queues/bank/{queue}").Json!["automatic_dead_letter_queue"]);
+        // The rule outlives the source, unless a client has declared the dead-letter queue itself.
+        if (arguments != "{}")
+            Expect(204, "admin", "DELETE queues/bank/jobs");
+
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"DLQ$","write":"DLQ$","read":"DLQ$"}""");
+        Node.Broker.Run(async () => Assert.Equal(AccessRefused, await (await OpenAsync("bank")).GetAsync(queue).RefusalAsync()));
+        Expect(204, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":"^jobs"}""");
+        Node.Broker.Run(async () => Assert.Null(await (await OpenAsync("bank")).GetAsync(queue)));
+    }
+
+    [Fact]
+    public void A_queue_that_only_has_the_suffix_is_not_restricted()
+    {
+        Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true}""");
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":"DLQ$"}""");
+        Node.Broker.Run(async () => Assert.Null(await (await OpenAsync("bank")).GetAsync("jobs.DLQ")));
+    }
+}
