@@ -9,7 +9,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, rocketmq, "
-        + "amqp-limits, amqp-transactions, positions, transactions, durability, outages, clocks, damage, clones, "
+        + "amqp-limits, amqp-defaults, amqp-transactions, positions, transactions, durability, outages, clocks, damage, clones, "
         + "cluster, reassignments, unreplicated, expansion, network, journal, power, gateway, tiering, backup, standby or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -30,6 +30,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         ("amqp-selectors", 40),
         ("rocketmq", 40),
         ("amqp-limits", 20),
+        ("amqp-defaults", 20),
         ("amqp-transactions", 40),
         ("cluster", 20),
         ("positions", 40),

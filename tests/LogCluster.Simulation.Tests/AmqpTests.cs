@@ -18,6 +18,12 @@ public sealed class AmqpTests(ITestOutputHelper output)
     [MemberData(nameof(BugsOfLimits))]
     public void An_injected_bug_in_the_end_of_a_message_is_caught(string name) => BugHunt.Catch("amqp-limits", name, output);
 
+    public static TheoryData<string> BugsOfDefaults => BugHunt.BugsOf("amqp-defaults");
+
+    [Theory]
+    [MemberData(nameof(BugsOfDefaults))]
+    public void A_default_that_discards_a_message_is_caught(string name) => BugHunt.Catch("amqp-defaults", name, output);
+
     public static TheoryData<string> BugsOfCursors => BugHunt.BugsOf("amqp-selectors");
 
     [Theory]

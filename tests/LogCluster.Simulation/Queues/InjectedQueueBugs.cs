@@ -65,6 +65,12 @@ public static class InjectedQueueBugs
         public override bool WaitsForDeliveryMarks => false;
     }
 
+    // The scenario amqp-defaults injects this.
+    internal sealed class DiscardsAtDefaultLimit : QueueRules
+    {
+        public override bool Routes(QueueSettings settings, DeathReason reason) => settings.RoutesDeadLetters;
+    }
+
     private sealed class AnybodyMayAcknowledge : QueueRules
     {
         public override bool MayAcknowledge(string holder, string member) => true;

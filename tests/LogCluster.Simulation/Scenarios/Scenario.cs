@@ -37,6 +37,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("rocketmq", RocketMqScenario.Run, [.. RocketMqScenario.Bugs]),
         new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Bugs]),
         new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Bugs]),
+        new("amqp-defaults", DefaultsScenario.Run, [.. DefaultsScenario.Bugs]),
         new("amqp-transactions", BankScenario.Run, [.. BankScenario.Bugs]),
         new("cluster", ClusterScenario.Run, [.. ClusterBugList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),

@@ -518,7 +518,7 @@ public sealed class DeliveryWindow
         Unblock(record);
         if (Settings.DeadLetterTopic.Length > 0 && !record.IsRouted)
             _backlog.Record(RangeOf(record, DeliveryState.Archiving));
-        else if (Settings.Routes(reason) || record.IsRouted)
+        else if (_rules.Routes(Settings, reason) || record.IsRouted)
             Dead.HasChanges |= reason == DeathReason.Rejected;
         else
             CompleteArchiving(record.Offset, reason, hasDeadLetter: false);

@@ -21,6 +21,9 @@ public class QueueRules
 
     public virtual bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit;
 
+    /// <summary>Returns whether a dead record goes to the router. A default delivery limit must not discard it.</summary>
+    public virtual bool Routes(QueueSettings settings, DeathReason reason) => settings.Routes(reason);
+
     /// <summary>Returns the start offset to store. The next leader must not skip a record that is still open.</summary>
     public virtual long StartOffset(long? firstOpen, long endOffset) => firstOpen ?? endOffset;
 

@@ -118,7 +118,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         )
             return new([], $"{sender.Caller.Principal} has no write topic permission for '{Excerpt.Of(topic)}'");
         targets.AddRange(entries.OfType<AmqpQueue>());
-        if (targets is [] && RetainsUnroutable)
+        if (targets is [] && RetainsUnroutable && node.Failpoints.RetainsUnroutable)
         {
             return new(targets, $"the dead-letter exchange '{ExchangeName}' is missing, or routes them to no queue")
             {

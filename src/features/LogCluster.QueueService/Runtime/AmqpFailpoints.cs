@@ -47,6 +47,12 @@ public record AmqpFailpoints
     /// <summary>Whether resent dead letters keep their sequence numbers, so that the target deduplicates them.</summary>
     public bool RepeatsDeadLettersIdempotently { get; init; } = true;
 
+    /// <summary>Whether dead letters are retained while their exchange or binding is missing.</summary>
+    public bool RetainsUnroutable { get; init; } = true;
+
+    /// <summary>Whether confirms wait for a deletion with if-empty that has sealed their queue.</summary>
+    public bool WaitsForSeals { get; init; } = true;
+
     /// <summary>Whether the sends of a transaction stay invisible until it commits.</summary>
     public bool ProducesTransactionally { get; init; } = true;
 

@@ -26,6 +26,8 @@ internal static class QueueSeals
     /// </summary>
     public static async ValueTask<bool> MayConfirmAsync(Uuid queue, TopologyCache topology, AmqpContext node)
     {
+        if (!node.Failpoints.WaitsForSeals)
+            return true;
         for (var (seen, endMs) = (default(Uuid), long.MaxValue); ; )
         {
             // The lease must precede the lookup, which it vouches for.
