@@ -1,3 +1,8 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using static LogCluster.Broker.Tests.Support.AclRequests;
+
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>Only a user who may read a queue may read its automatic dead-letter queue.</summary>
@@ -30,5 +35,17 @@ public sealed class DeadLetterAccessTests : RabbitUserFixture
         Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true}""");
         Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":"DLQ$"}""");
         Node.Broker.Run(async () => Assert.Null(await (await OpenAsync("bank")).GetAsync("jobs.DLQ")));
+    }
+
+    [Fact]
+    public void Fetching_its_topic_requires_an_acl_for_the_source()
+    {
+        Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true,"arguments":{"x-auto-created":true}}""");
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("bank.jobs.DLQ-queue"), "shop"));
+        Node.As("shop", () => Assert.Equal(ErrorCode.TopicAuthorizationFailed, Fetch()));
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("bank.jobs"), "shop"));
+        Node.As("shop", () => Assert.Equal(ErrorCode.None, Fetch()));
+
+        ErrorCode Fetch() => Node.Call(Requests.Fetch(12, "bank.jobs.DLQ-queue", default, 0), version: 12).Only().ErrorCode;
     }
 }

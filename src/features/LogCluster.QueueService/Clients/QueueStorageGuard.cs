@@ -5,6 +5,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -21,6 +22,32 @@ internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageA
 
     public bool IsLockedOut(Caller caller, string topic) =>
         new SessionPermissions(frontend, caller).FindLockout(_storage.FindOwner(topic)?.VirtualHost) is not null;
+
+    public bool HidesDeadLetters(Caller caller, string topic)
+    {
+        var node = frontend.Node;
+        var access = new AmqpAccess(node.Services.Authorizer, caller, "AMQP");
+        if (_storage.FindQueue(topic) is { } queue)
+        {
+            return DeadLetterAccess
+                .ProtectionsOf(queue, Topology, node)
+                .Any(source => source.Resource.Type == ResourceType.Topic && !MayRead(source.Resource.Name, source.Permission));
+        }
+
+        // Until the topology is loaded, only the name tells.
+        return IsUnloaded(topic)
+            && AutoCreatedQueues.SourceOf(AmqpTopics.StemOf(topic) ?? topic) is { } stem
+            && !MayRead(stem, permission: null);
+
+        // The source's messages are readable through its queue, or through its topic.
+        bool MayRead(string name, AmqpName? permission) =>
+            access.OfKafka.Allows(AclOperation.Read, Resource.Topic(AmqpTopics.QueueOf(name)))
+            || (
+                permission is null
+                    ? access.OfKafka.Allows(AclOperation.Read, Resource.Topic(name))
+                    : access.Allows(AclOperation.Read, new(Resource.Topic(name), permission))
+            );
+    }
 
     public async ValueTask<Fault?> CheckCapacityAsync(string topic, int recordCount, Func<long, long, bool> fits)
     {

@@ -218,6 +218,12 @@ public readonly struct Access
             && Acls?.Find(_caller, operation, new(storage.Type, queue)) is { Permission: PermissionType.Deny } rule
         )
             return new(false, "an ACL for its queue says so", rule);
+        if (
+            (operation, storage.Type) is (AclOperation.Read, ResourceType.Topic)
+            && _authorizer.QueueStorage.Current?.HidesDeadLetters(_caller, storage.Name) == true
+            && !IsNode
+        )
+            return new(false, "it contains dead letters of a queue that the user may not read");
         return
             operation is AclOperation.Read or AclOperation.Write or AclOperation.Delete
             && _authorizer.QueueStorage.Current?.IsLockedOut(_caller, storage.Name) == true

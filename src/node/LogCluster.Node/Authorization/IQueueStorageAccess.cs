@@ -12,6 +12,9 @@ public interface IQueueStorageAccess
     /// <summary>Returns whether a connection or channel limit of zero blocks a caller from a queue's topic and group.</summary>
     bool IsLockedOut(Caller caller, string topic);
 
+    /// <summary>Returns whether a topic stores the dead letters of a queue that the caller may not read.</summary>
+    bool HidesDeadLetters(Caller caller, string topic);
+
     /// <summary>
     /// Checks a write to a topic against the length limits of operator policies. Returns POLICY_VIOLATION if it must be rejected, a
     /// retriable error while the queue's length is unknown, and otherwise null.
