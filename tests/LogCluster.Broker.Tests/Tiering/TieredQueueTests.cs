@@ -141,7 +141,7 @@ public sealed class TieredQueueTests : IDisposable
         _node.Restart(isClean: true, whileDown: () => Bucket.Faults = (_, _) => fault);
         _node.Broker.RunAmqp(async channel =>
         {
-            Assert.Null(await channel.GetAsync(Queue));
+            Assert.Equal(541, await (await _node.Broker.OpenAmqpAsync()).GetAsync(Queue).RefusalAsync());
             await channel.ConsumeAsync(Queue, prefetch: 1);
             Assert.Null(await channel.NextAsync(TimeSpan.FromSeconds(20)));
             Assert.Equal(Count - 10, await channel.CountAsync(Queue));
@@ -214,7 +214,7 @@ public sealed class TieredQueueTests : IDisposable
     {
         FillQueue();
         _node.Restart(isClean: true, whileDown: () => Bucket.Expire(3));
-        _node.Broker.RunAmqp(async channel => Assert.Null(await channel.GetAsync(Queue)));
+        _node.Broker.RunAmqp(async channel => Assert.Equal(541, await channel.GetAsync(Queue).RefusalAsync()));
         _node.Wait(5);
         var lostEnd = LogOf(QueueTopic).RemoteStatus!.LostEndOffset;
         Assert.InRange(lostEnd, 1, Count / 2);

@@ -175,6 +175,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
                 throw session.NotFound("queue", queue.Name);
         }
 
+        if (_getNoAck is not null && leaderSessions.Exists(leaderSession => leaderSession.IsUnreadable))
+            throw new AmqpException(ReplyCode.InternalError, $"cannot read {queue} from its object store; retry, and run logctl health");
         return _getNoAck is null;
     }
 

@@ -96,6 +96,9 @@ internal sealed class LeaderSession : ILinkReceiver
     /// <summary>Whether a basic.get or a drain is waiting for the leader's response.</summary>
     public bool WantsOne { get; private set; }
 
+    /// <summary>Whether the last basic.get found messages that the object store did not deliver.</summary>
+    public bool IsUnreadable { get; private set; }
+
     /// <summary>Whether the <see cref="OutboundLimiter"/> rejected the last report. No messages may be requested meanwhile.</summary>
     public bool WaitsForRoom { get; private set; }
 
@@ -289,6 +292,7 @@ internal sealed class LeaderSession : ILinkReceiver
         if (_annotations?.Bytes > 0 && report.StoredSerial > 0)
             _annotations.Set(_unstored.SelectMany(sent => sent.Settled).Concat(_next?.Settled ?? []).Sum(one => one.Annotations.Length));
         WantsOne &= report.ReadyCount < 0;
+        IsUnreadable = report.ReadyCount < 0 ? IsUnreadable : report.IsUnreadable;
         RefusalCount = report.Deliveries.Count > 0 ? 0 : RefusalCount;
         _channel.OnReport(this, report);
         foreach (var id in report.Refused)

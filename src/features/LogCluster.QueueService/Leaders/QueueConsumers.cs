@@ -29,7 +29,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private const int RereadAfterMs = 1_000;
     private const int ReservationCheckMs = 1_000;
 
-    /// <summary>How long basic.get waits for a download before it reports an empty queue.</summary>
+    /// <summary>How long basic.get waits for a download before it fails.</summary>
     private const int DownloadTimeoutMs = 5_000;
 
     private static int DeliveriesPerTurn => Knob.Of(1_024);
@@ -209,6 +209,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         if (report.Deliveries.Count == 0 && (store.IsLoading || _rereadsAfterDownload) && node.MonotonicMs < _downloadDeadlineMs)
             return GetOutcome.WaitsForDownload;
         report.ReadyCount = store.Drive(store.CountReady);
+        var isStarved = !request.Drains && report is { Deliveries: [], ReadyCount: > 0 } && store.HasRemotePart;
+        report.IsUnreadable = isStarved && store.Drive(window => !window.Settings.IsHeld);
         return GetOutcome.Answered;
     }
 
