@@ -12,7 +12,7 @@ public sealed class LeaderAppends
 {
     private static readonly TimeSpan LocalFlushWaitMin = TimeSpan.FromSeconds(3);
 
-    /// <summary>How long acks=1 waits for the followers before a planned leader change. A stalled follower must not stop the producer.</summary>
+    /// <summary>How long acks=1 waits for the followers before a handover. A stalled follower must not stop the producer.</summary>
     private static readonly TimeSpan HandoverWaitMax = TimeSpan.FromMilliseconds(500);
 
     private readonly Partition _partition;

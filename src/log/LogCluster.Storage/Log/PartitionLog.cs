@@ -73,7 +73,7 @@ public sealed class PartitionLog : IDisposable
 
     public LeaderEpochHistory LeaderEpochs => _local.Files.Epochs;
 
-    /// <summary>The latest leader epoch by which this log may win an election. It excludes an epoch that recovery could not confirm.</summary>
+    /// <summary>The latest leader epoch by which this log may win an election: not one that recovery could not confirm.</summary>
     public LeaderEpoch ConfirmedEpoch =>
         RecoveryReport.UnconfirmedEpoch is { Before.Value: >= 0 } last
         && (last.Batch.NextOffset, last.Batch.LeaderEpoch) == (LogEndOffset, LeaderEpochs.Latest)

@@ -117,7 +117,7 @@ public sealed class NodeReplication : IDisposable
     /// <summary>Lets partition leaders check whether this broker is in contact with the controller.</summary>
     public void UseGate(FencingGate gate) => _brokers.Gate = gate;
 
-    /// <summary>Begins a controlled shutdown: waits briefly until the followers have every record that was acknowledged with acks=1.</summary>
+    /// <summary>Begins a controlled shutdown: waits briefly until the followers have all records acknowledged with acks=1.</summary>
     public Task PrepareHandoverAsync(IEnumerable<Partition> partitions)
     {
         _brokers.IsLeaving = true;
