@@ -37,6 +37,9 @@ public sealed class ClusterController : IStateMachine
         _elections = new PeriodicElections(_state);
     }
 
+    /// <summary>Corrects the wall clock time that is stored as a topic's creation time, if this node knows its clock to be wrong.</summary>
+    public Func<long, long> CorrectTime { get; init; } = wallClockMs => wallClockMs;
+
     /// <summary>The state that commands decide on, including uncommitted records.</summary>
     public MetadataImage Image => _state.Image;
 
@@ -168,7 +171,7 @@ public sealed class ClusterController : IStateMachine
         WithDerived(
             new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode)
             {
-                WallClockMs = _timers is null ? 0 : _state.Defaults.CorrectTime(_timers.WallClockMs),
+                WallClockMs = _timers is null ? 0 : CorrectTime(_timers.WallClockMs),
             }.Decide(request)
         );
 

@@ -133,9 +133,6 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
 
     public ControllerFailpoints Failpoints { get; init; } = ControllerFailpoints.None;
 
-    /// <summary>Corrects the wall clock time that is stored as a topic's creation time, if this node knows its clock to be wrong.</summary>
-    public Func<long, long> CorrectTime { get; init; } = wallClockMs => wallClockMs;
-
     public NodeId Self => Config.NodeId;
 
     public int PartitionCount => Config.NumPartitions;

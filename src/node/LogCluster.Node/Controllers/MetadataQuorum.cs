@@ -117,7 +117,6 @@ public sealed partial class MetadataQuorum : IDisposable
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
             Failpoints = runtime.Failpoints.Controller,
-            CorrectTime = runtime.Clock.Correct,
             InitialUsers = InitialUsers.Parse(config.InitialScramUsers, InitialUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0
@@ -126,7 +125,7 @@ public sealed partial class MetadataQuorum : IDisposable
         };
         _controllerHost = new StateMachineHost<ClusterController>(
             Raft,
-            new ClusterController(defaults, runtime.OwnRandom(), runtime.Limits.Report),
+            new ClusterController(defaults, runtime.OwnRandom(), runtime.Limits.Report) { CorrectTime = runtime.Clock.Correct },
             runtime.Time
         )
         {
