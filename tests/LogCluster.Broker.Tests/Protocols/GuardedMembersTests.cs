@@ -24,6 +24,7 @@ public sealed class GuardedMembersTests
         ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffsetAsync", "StalledHighWatermark"],
         ["PartitionLog"] =
         [
+            "ConfirmedEpoch",
             "GetActiveProducers",
             "LastRemoval",
             "LeaderEpochs",
