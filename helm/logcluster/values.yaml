@@ -133,6 +133,8 @@ terminationGracePeriodSeconds: 660
 metrics:
   # Creates a ServiceMonitor for the Prometheus operator.
   serviceMonitor: false
+  # The name from users as which the ServiceMonitor authenticates. A cluster with authentication hides topic and group series from anonymous scrapes. See "Alerts" below.
+  user: ""
   # Creates a PrometheusRule with the alerts in files/alerts.yaml.
   prometheusRule: false
   # Creates a ConfigMap with the dashboard in files/dashboard.json, labelled for Grafana's sidecar.

@@ -74,6 +74,21 @@ public sealed class RabbitImageTests : IDisposable
         Assert.Contains(variable.Split('=')[0], fault, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("RABBITMQ_DEFAULT_USER=app", "PLAINTEXT://127.0.0.1:9092")]
+    [InlineData("LOGCLUSTER_LISTENERS=PLAINTEXT://:9094", "PLAINTEXT://:9094")]
+    [InlineData("LOGCLUSTER_ADVERTISED_LISTENERS=PLAINTEXT://rabbit:9092", "PLAINTEXT://:9092")]
+    public void The_Kafka_port_binds_to_loopback_unless_it_is_configured(string variable, string listeners) =>
+        Assert.Equal([listeners], Load(out _, Image, "LOGCLUSTER_CONTAINER=true", variable)!.List("listeners"));
+
+    [Fact]
+    public void Without_plaintext_AMQP_only_the_TLS_port_of_Kafka_is_opened()
+    {
+        var file = Write("rabbitmq.conf", "listeners.tcp = none\nlisteners.ssl.1=1\nssl_options.certfile=a");
+        var config = Load(out _, Image, file, "LOGCLUSTER_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092,SSL://rabbit:9093");
+        Assert.Equal("PLAINTEXT://127.0.0.1:9092,SSL://:9093", config!.Text("listeners"));
+    }
+
     [Fact]
     public void The_variable_for_the_port_counts_unless_a_listener_is_given()
     {
@@ -88,7 +103,7 @@ public sealed class RabbitImageTests : IDisposable
     [InlineData("cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.node_type = disc", "node.id", "1")]
     [InlineData("listeners.tcp.local = 127.0.0.1:5672", "listeners", "PLAINTEXT://127.0.0.1:9092")]
     [InlineData("listeners.tcp.1 = ::1:5672", "amqp.listeners", "PLAINTEXT://[::1]:5672")]
-    [InlineData("listeners.tcp = none\nlisteners.ssl.1=1\nssl_options.certfile=a", "listeners", "PLAINTEXT://127.0.0.1:9092,SSL://:9093")]
+    [InlineData("listeners.ssl.1=1\nssl_options.certfile=a", "listeners", "PLAINTEXT://127.0.0.1:9092,SSL://127.0.0.1:9093")]
     [InlineData("management.ssl.port = 15671\nmanagement.ssl.certfile = a", "amqp.management.listener", "https://:15671")]
     public void A_supported_key_becomes_a_setting(string text, string key, string value) =>
         Assert.Equal(value, Load(out var fault, Image, Write("rabbitmq.conf", text))?.Text(key) ?? fault);

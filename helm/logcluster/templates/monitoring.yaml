@@ -11,6 +11,14 @@ spec:
   endpoints:
     - port: http
       relabelings: [{action: replace, targetLabel: job, replacement: {{ $job }}}]
+    {{- range .Values.users }}
+    {{- if eq .name (toString $.Values.metrics.user) }}
+      {{- $secret := include "logcluster.userSecret" (list $ .) }}
+      basicAuth:
+        username: {name: {{ toYaml $secret }}, key: username}
+        password: {name: {{ toYaml $secret }}, key: password}
+    {{- end }}
+    {{- end }}
     {{- if .Values.metrics.rabbitmq }}
     - port: prometheus
     {{- end }}

@@ -224,3 +224,10 @@
 {{- fail (printf "%s would be reachable from outside Kubernetes without authentication, so anyone could read and delete all data. Add authentication to the listener, or set security.exposeWithoutAuthentication=true if your network admits only trusted clients." .title) }}
 {{- end }}
 {{- end }}
+{{- with $user := .Values.metrics.user }}
+{{- $hasPassword := false }}
+{{- range $.Values.users }}{{ $hasPassword = or $hasPassword (and (eq .name $user) (not .external)) }}{{ end }}
+{{- if not $hasPassword }}
+{{- fail "metrics.user does not match any user with a password. Set it to a name from users." }}
+{{- end }}
+{{- end }}

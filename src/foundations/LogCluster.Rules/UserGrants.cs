@@ -16,9 +16,13 @@ public static class UserGrants
     /// Finds one of the user's ACLs whose resources would have no ACL left; null if there is none. With
     /// <c>allow.everyone.if.no.acl.found</c>, deleting it opens them to everyone.
     /// </summary>
-    public static Acl? FindSoleProtection(string user, IReadOnlyList<Acl> acls)
+    public static Acl? FindSoleProtection(string user, IReadOnlyList<Acl> acls) =>
+        FindSoleProtection(acls.Where(acl => Includes(user, acl)), acls.Where(acl => !Includes(user, acl)));
+
+    /// <summary>Finds a deleted ACL whose resources the remaining ACLs do not cover; null if there is none.</summary>
+    public static Acl? FindSoleProtection(IEnumerable<Acl> deleted, IEnumerable<Acl> remaining)
     {
-        var remaining = new AclSet(acls.Where(acl => !Includes(user, acl)));
-        return acls.FirstOrDefault(acl => Includes(user, acl) && !remaining.Covers(new(acl.Type, AccessPolicy.SampleOf(acl))));
+        var set = new AclSet(remaining);
+        return deleted.FirstOrDefault(acl => !set.Covers(new(acl.Type, AccessPolicy.SampleOf(acl))));
     }
 }

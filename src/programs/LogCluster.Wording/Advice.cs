@@ -43,7 +43,7 @@ public static class Advice
                     $"{e.Message} Specify the partition; logctl produce accepts --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
-                AdminFault.UserDeletionRisky => $"{e.Message} To delete the user anyway, use logctl with --force.",
+                AdminFault.UserDeletionRisky => $"{e.Message} To proceed anyway, use logctl with --force.",
                 AdminFault.QueueUnknown => $"{e.Message} See: logctl queues list",
                 AdminFault.QueueAmbiguous => $"{e.Message} Select one with --vhost; use '' for a share group.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",

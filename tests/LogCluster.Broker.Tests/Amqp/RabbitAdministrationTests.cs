@@ -27,6 +27,22 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
         Assert.Empty(Node.Call(new AclFilter(Principal: "User:boss").ToRequest(), 3).Resources);
     }
 
+    [Theory]
+    [InlineData("""{"tags":"administrator"}""")]
+    [InlineData("""{"password":"","tags":"administrator"}""")]
+    [InlineData("""{"password_hash":"","tags":"administrator"}""")]
+    public void An_administrator_with_a_disabled_password_cannot_take_over_from_the_last_one(string disabled)
+    {
+        const string Enabled = """{"password":"secret","tags":"administrator"}""";
+        AddBoss();
+        Expect(201, "boss", "PUT users/deputy", Enabled);
+        Expect(204, "boss", "PUT users/deputy", disabled);
+        Assert.Equal("", (string?)Call("boss", "GET users/deputy").Json!["password_hash"]);
+        Expect(400, "boss", "DELETE users/boss");
+        Expect(204, "boss", "PUT users/deputy", Enabled);
+        Expect(204, "boss", "DELETE users/boss");
+    }
+
     [Fact]
     public void Setting_the_same_password_again_retains_its_hash()
     {

@@ -52,6 +52,51 @@ public sealed class CredentialTests
         Assert.DoesNotContain(cluster.Log, line => line.Message.Contains("user/weak", StringComparison.Ordinal));
     }
 
+    /// <summary>A digit sets the password of that mechanism with a new salt, like kafka-configs.sh. A dash waits two minutes.</summary>
+    [Theory]
+    [InlineData("12", "12")]
+    [InlineData("1-2", "12")]
+    [InlineData("121", "1")]
+    [InlineData("122", "2")]
+    [InlineData("12-1", "1")]
+    [InlineData("1-2-1", "1")]
+    [InlineData("12-12", "12")]
+    [InlineData("12-2-1", "12")]
+    [InlineData("12-121", "1")]
+    [InlineData("2-12", "12")]
+    [InlineData("2-1212", "12")]
+    public void A_password_that_is_replaced_for_one_mechanism_ends_the_other_unless_both_are_set(string steps, string remaining)
+    {
+        using var cluster = TestCluster.Combined(1);
+        cluster.Run(1, async admin =>
+        {
+            foreach (var (index, step) in steps.Index())
+            {
+                if (ScramMechanism.Find((sbyte)(step - '0')) is not { } mechanism)
+                {
+                    await cluster.Delay(TimeSpan.FromMinutes(2));
+                    continue;
+                }
+
+                byte[] salt = [(byte)index];
+                var credential = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion
+                {
+                    Name = "alice",
+                    Mechanism = mechanism.Code,
+                    Iterations = 4_096,
+                    Salt = salt,
+                    SaltedPassword = mechanism.SaltPassword(Secret, salt, 4_096),
+                };
+                await admin.CallAsync(new AlterUserScramCredentialsRequest { Upsertions = [credential] }, 0);
+            }
+
+            var alice = Assert.Single((await admin.CallAsync(new DescribeUserScramCredentialsRequest(), 0)).Results);
+            Assert.Equal(remaining, string.Concat(alice.CredentialInfos.Select(info => info.Mechanism)));
+        });
+        if (remaining.Length == 1)
+            Assert.Contains(cluster.Log, line => line.Message.Contains("deleted the old SCRAM-SHA-", StringComparison.Ordinal));
+    }
+
     [Theory]
     [ReleasedVersions(ApiKey.CreateDelegationToken)]
     public void A_token_is_renewed_up_to_its_lifetime_and_then_removed(short version)

@@ -32,6 +32,28 @@ public sealed class UsersTests
         (await logctl.RunAsync($"users apply {misspelt}")).Failed(1, "no denny");
     }
 
+    [Theory]
+    [InlineData("allow")]
+    [InlineData("deny")]
+    public async Task Apply_opens_no_topic_to_everyone_but_passes_one_to_another_user(string permission)
+    {
+        await using var node = await BrokerProcess.StartAsync([.. Authorizer, "allow.everyone.if.no.acl.found=true"]);
+        using var directory = new TemporaryDirectory();
+        var logctl = new Logctl(node.Bootstrap);
+        var acls = $$"""[{"resource":"topic/t","operations":["read"],"deny":{{(permission == "deny" ? "true" : "false")}}}]""";
+        var file = directory.Write("users.json", $$"""[{"name":"old","acls":{{acls}}}]""");
+        (await logctl.RunAsync($"users apply {file}")).Succeeded();
+
+        directory.Write("users.json", """[{"name":"new","acls":[{"resource":"topic/u","operations":["read"]}]},{"name":"old"}]""");
+        foreach (var option in new[] { "", " --dry-run", " --force" })
+            (await logctl.RunAsync($"users apply {file}{option}")).Failed(1, "would open a resource to everyone");
+        Assert.Equal([$"User:old,{permission},read,topic/t,literal,*"], (await logctl.RunAsync("acls list -o csv")).Lines[1..]);
+
+        directory.Write("users.json", $$"""[{"name":"old"},{"name":"new","acls":{{acls}}}]""");
+        (await logctl.RunAsync($"users apply {file}")).Succeeded();
+        Assert.Equal([$"User:new,{permission},read,topic/t,literal,*"], (await logctl.RunAsync("acls list -o csv")).Lines[1..]);
+    }
+
     [Fact]
     public async Task Without_an_authorizer_users_are_made_and_ACLs_wait()
     {

@@ -135,6 +135,18 @@ public sealed class RenderingTests
     }
 
     [HelmFact]
+    public async Task The_ServiceMonitor_authenticates_as_the_metrics_user()
+    {
+        var objects = await RenderAsync(
+            "listeners[0].name=internal,listeners[0].port=9092,listeners[0].type=internal,listeners[0].authentication=scram,"
+                + "security.betweenNodes=tls,hooks=true,users[0].name=prom,users[0].secret=scraper,"
+                + "metrics.serviceMonitor=true,metrics.user=prom"
+        );
+        var monitor = objects.Single(one => one.Kind == "ServiceMonitor");
+        Assert.Contains("password: {name: scraper, key: password}", monitor.Text, StringComparison.Ordinal);
+    }
+
+    [HelmFact]
     public async Task The_RabbitMQ_metrics_are_scraped_but_not_exposed_with_AMQP()
     {
         var objects = await RenderAsync("amqp.listener=internal,metrics.rabbitmq=true,metrics.serviceMonitor=true");

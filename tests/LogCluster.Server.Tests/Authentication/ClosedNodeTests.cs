@@ -49,6 +49,23 @@ public sealed class ClosedNodeTests
     }
 
     [Fact]
+    public async Task Without_an_authorizer_only_users_see_topic_names_in_the_metrics()
+    {
+        var port = Ports.Free();
+        await using var node = await StartAsync(Ports.Free(), $"logcluster.http.listener=127.0.0.1:{port}");
+        await new Tool(Executables.Logctl, ["topics", "create", "payroll", .. await LoginAsync(node)]).RunAsync();
+        var page = new Uri($"http://127.0.0.1:{port}/metrics");
+        using var user = new HttpClient();
+        user.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Basic", Convert.ToBase64String("alice:secret"u8));
+        await Wait.UntilAsync(async () => (await user.GetStringAsync(page)).Contains("topic=\"payroll\"", StringComparison.Ordinal));
+
+        using var anonymous = new HttpClient();
+        var metrics = await anonymous.GetStringAsync(page);
+        Assert.Contains("logcluster_partitions_offline 0", metrics, StringComparison.Ordinal);
+        Assert.DoesNotContain("payroll", metrics, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_SCRAM_challenge_of_an_unknown_user_resembles_a_real_one_and_survives_the_first_group_and_a_restart()
     {
         var port = Ports.Free();
@@ -58,21 +75,19 @@ public sealed class ClosedNodeTests
         Assert.Equal("8192", iterations);
         Assert.NotEqual(salt, (await ChallengeAsync(port, "eve")).Salt);
 
-        string[] login =
-        [
-            "--user",
-            "alice",
-            "--sasl-mechanism",
-            "SCRAM-SHA-256",
-            "--password-file",
-            Path.Combine(node.DataDirectory, "pw"),
-        ];
-        await File.WriteAllTextAsync(login[^1], "secret");
-        await new Tool(Executables.Logctl, ["groups", "describe", "new", "-b", node.Bootstrap, .. login]).TryAsync();
+        await new Tool(Executables.Logctl, ["groups", "describe", "new", .. await LoginAsync(node)]).TryAsync();
         await Wait.UntilAsync(() => Directory.Exists(Path.Combine(node.DataDirectory, "__consumer_offsets-0")));
         await node.KillAsync();
         await node.StartAgainAsync();
         Assert.Equal((salt, iterations), await ChallengeAsync(port, "mallory"));
+    }
+
+    /// <summary>Returns the arguments with which logctl connects as alice.</summary>
+    private static async Task<string[]> LoginAsync(BrokerProcess node)
+    {
+        var file = Path.Combine(node.DataDirectory, "pw");
+        await File.WriteAllTextAsync(file, "secret");
+        return ["-b", node.Bootstrap, "--user", "alice", "--sasl-mechanism", "SCRAM-SHA-256", "--password-file", file];
     }
 
     /// <summary>Starts a node whose only user has a salt in the form that Kafka's tools write.</summary>

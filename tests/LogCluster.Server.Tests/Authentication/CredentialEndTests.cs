@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
@@ -32,6 +33,7 @@ public sealed class CredentialEndTests : IAsyncLifetime
 
         await _admin.Users.SetPasswordAsync("alice", password);
 
+        Assert.Equal(ScramMechanism.All, (await _admin.Users.ListAsync())["alice"]);
         Assert.Equal(!ends, await _admin.Users.OwnsTokensAsync("alice"));
         Assert.Equal(ends, await Record.ExceptionAsync(() => CreateTokenAsync(connection)) is IOException);
     }
@@ -119,6 +121,24 @@ public sealed class CredentialEndTests : IAsyncLifetime
         var refusal = await Assert.ThrowsAsync<AdminException>(() => new UserDeletion(_admin).PlanAsync("admin"));
         Assert.Equal(AdminFault.UserDeletionRisky, refusal.Fault);
         Assert.Equal("admin", (await new UserDeletion(_admin) { IsForced = true }.PlanAsync("admin")).User);
+    }
+
+    [Fact]
+    public async Task An_administrator_with_a_disabled_password_does_not_count()
+    {
+        var port = Ports.Free();
+        await StartAsync($"amqp.listeners=SASL_PLAINTEXT://127.0.0.1:{Ports.Free()}", $"amqp.management.listener=127.0.0.1:{port}");
+        using var http = new HttpClient();
+        http.DefaultRequestHeaders.Authorization = new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"admin:{Password}")));
+        using var body = new StringContent("""{"password_hash":"","tags":""}""", Encoding.UTF8, "application/json");
+        using var response = await http.PutAsync(new Uri($"http://127.0.0.1:{port}/api/users/bob"), body);
+        response.EnsureSuccessStatusCode();
+        await _admin.Acls.AddAsync([Allow("bob", AclOperation.All, Resource.Cluster)]);
+        var refusal = await Assert.ThrowsAsync<AdminException>(() => new UserDeletion(_admin).PlanAsync("admin"));
+        Assert.Equal(AdminFault.UserDeletionRisky, refusal.Fault);
+
+        await new UserChange(_admin, "bob").ApplyAsync(Password);
+        Assert.Equal("admin", (await new UserDeletion(_admin).PlanAsync("admin")).User);
     }
 
     public Task InitializeAsync() => Task.CompletedTask;

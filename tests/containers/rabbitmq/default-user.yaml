@@ -2,7 +2,7 @@
 services:
   rabbitmq:
     image: ${RABBIT}
-    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672", "127.0.0.1:9092:9092"]
+    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     environment:
       RABBITMQ_DEFAULT_USER: app
       RABBITMQ_DEFAULT_PASS: long-secret

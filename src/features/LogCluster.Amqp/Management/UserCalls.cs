@@ -46,7 +46,7 @@ internal sealed class UserCalls(ApiCall call)
         var row = new JsonObject { ["name"] = user };
         if (Users.HashOf(user) is { } hash && Users.MayChange(user))
         {
-            row["password_hash"] = Convert.ToBase64String(hash);
+            row["password_hash"] = RabbitHashes.IsDisabled(hash) ? "" : Convert.ToBase64String(hash);
             row["hashing_algorithm"] = RabbitHashes.AlgorithmOf(hash);
         }
 

@@ -116,13 +116,14 @@ internal sealed class UserDirectory(ApiCall call)
     }
 
     /// <summary>
-    /// Returns whether a user could take over from the caller: it has a password, and may alter the cluster. The administrator tag suffices
-    /// if the caller has no more than that.
+    /// Returns whether a user could take over from the caller: it has a usable password, and may alter the cluster. The administrator tag
+    /// suffices if the caller has no more than that.
     /// </summary>
     public bool IsAdministrator(string user)
     {
         var access = new Access(call.Node.Services.Authorizer, call.Request.Caller with { Principal = Principal.User(user) }, "AMQP");
         return HasPassword(user)
+            && !RabbitHashes.IsDisabled(HashOf(user))
             && (access.Allows(AclOperation.Alter, Resource.Cluster) || (!MayChangeAll && access.HasTag(AmqpAccess.Administrator)));
     }
 

@@ -27,6 +27,7 @@ public sealed class AlterUserScramCredentialsHandler(ControllerClient controller
             var made = Made(request, response);
             context.Audit(made.SelectMany(change => Describe(change, request.IsForWholeUsers, before)).Distinct(StringComparer.Ordinal));
             await metadata.WaitUntilAsync(image => made.TrueForAll(change => IsApplied(change, image.Credentials)));
+            context.Audit(DescribeEnded(made, before.Credentials, metadata.Current.Credentials));
             return response;
         }
         catch (Exception e) when (e.IsControllerFault())
@@ -44,6 +45,14 @@ public sealed class AlterUserScramCredentialsHandler(ControllerClient controller
         change.Upsertion is null && isForWholeUser
             ? AuditLog.DescribeUserDeletion(change.User, before)
             : [$"{(change.Upsertion is null ? "deleted" : "set")} the {change.Mechanism!.Name} password of user/{change.User}"];
+
+    /// <summary>Describes the credentials that the controller has removed, because another mechanism got a new password.</summary>
+    private static IEnumerable<string> DescribeEnded(List<Change> made, CredentialsImage before, CredentialsImage after) =>
+        from ofUser in made.GroupBy(change => change.User, StringComparer.Ordinal)
+        where ofUser.Any(change => change.Upsertion is not null)
+        from mechanism in ScramMechanism.All.Except(ofUser.Select(change => change.Mechanism!))
+        where before.Find(ofUser.Key, mechanism) is not null && after.Find(ofUser.Key, mechanism) is null
+        select $"deleted the old {mechanism.Name} password of user/{ofUser.Key}";
 
     private static IEnumerable<Change> Wanted(AlterUserScramCredentialsRequest request) =>
         request

@@ -14,8 +14,11 @@ public static class RabbitHashes
     /// <summary>Hashes the password with a fresh salt.</summary>
     public static byte[] Of(string password) => Of(ScramMechanism.Sha256, RandomBytes(SaltBytes), password);
 
-    /// <summary>Creates a random hash that no password matches.</summary>
-    public static byte[] OfNoPassword() => RandomBytes(SaltBytes + ScramMechanism.Sha256.HashBytes);
+    /// <summary>Creates the hash of a disabled password: a fresh salt, and a digest of zeros that no password matches.</summary>
+    public static byte[] OfNoPassword() => [.. RandomBytes(SaltBytes), .. new byte[ScramMechanism.Sha256.HashBytes]];
+
+    /// <summary>Returns whether a hash was created by <see cref="OfNoPassword"/>.</summary>
+    public static bool IsDisabled(byte[]? hash) => hash is { Length: > SaltBytes } && !hash.AsSpan(SaltBytes).ContainsAnyExcept((byte)0);
 
     /// <summary>Generates random bytes for salts, and for secrets that match no password.</summary>
     public static byte[] RandomBytes(int count)

@@ -24,6 +24,7 @@ public sealed class ClusterController : IStateMachine
     private readonly BrokerSupervisor _brokers;
     private readonly PeriodicElections _elections;
     private MutationQuotas? _mutations;
+    private PasswordChanges? _passwords;
     private HostTimers? _timers;
     private short _metadataVersion = MetadataVersions.Newest;
 
@@ -87,6 +88,7 @@ public sealed class ClusterController : IStateMachine
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
         _mutations = new MutationQuotas(() => (_state.Image, _state.Defaults.Config, timers.ElapsedMs));
+        _passwords = new PasswordChanges(timers);
         DelegationTokens.ScheduleRemoval(_state, timers);
         // At once, because a changed configuration file must apply before clients write.
         ScheduleDefaults(timers, delayMs: 0);
@@ -208,7 +210,7 @@ public sealed class ClusterController : IStateMachine
         new(RoutePermissions.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));
 
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
-        ScramAlteration.Decide(Image, _state.Defaults.Config, request);
+        ScramAlteration.Decide(Image, _state.Defaults.Config, request, _passwords);
 
     /// <summary>Creates or revokes an access key, for a caller that a broker has authorized.</summary>
     public Decision<RpcResult<EmptyMessage>> StoreAccessKey(AccessKeyChange change, long wallClockMs) =>

@@ -19,7 +19,8 @@ internal static class ScramAlteration
     public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(
         MetadataImage image,
         NodeConfig config,
-        AlterUserScramCredentialsRequest request
+        AlterUserScramCredentialsRequest request,
+        PasswordChanges? recent
     )
     {
         var response = new AlterUserScramCredentialsResponse();
@@ -37,6 +38,7 @@ internal static class ScramAlteration
             if (fault is null)
             {
                 List<IMetadataRecord> own = [.. ofUser.Select(change => change.Record).OfType<IMetadataRecord>()];
+                own.AddRange(StaleRemovals(image.Credentials, ofUser.Key, [.. ofUser], recent));
                 records.AddRange([.. DependentRemovals(image, ofUser.Key, own, request.IsForWholeUsers), .. own]);
             }
 
@@ -51,6 +53,35 @@ internal static class ScramAlteration
         }
 
         return new(response, records);
+    }
+
+    /// <summary>
+    /// Returns the records that remove a user's other credential when a request replaces the password of only one mechanism. The old
+    /// password would otherwise remain valid. Adding a mechanism removes nothing, so setting both in turn leaves the user with both.
+    /// </summary>
+    private static IEnumerable<IMetadataRecord> StaleRemovals(
+        CredentialsImage before,
+        string user,
+        List<Change> changes,
+        PasswordChanges? recent
+    )
+    {
+        if (changes is not [{ Record: UserScramCredentialRecord record }])
+        {
+            recent?.Forget(user);
+            return [];
+        }
+
+        var mechanism = ScramMechanism.Find(record.Mechanism)!;
+        var (former, current) = (before.Find(user, mechanism), before.With(record).Find(user, mechanism)!);
+        if (current.HasSamePassword(former))
+            return [];
+        var isSecondStep = recent?.Completes(user, mechanism.Code) == true;
+        if (former is null || isSecondStep)
+            return [];
+        return from other in before.Users[user]
+            where other.Key != mechanism.Code && !current.HasSamePassword(other.Value)
+            select new RemoveUserScramCredentialRecord { Name = user, Mechanism = other.Key };
     }
 
     /// <summary>Rejects the deletion of a resource's last ACL. Two concurrent deletions would both pass the check in a tool.</summary>

@@ -21,7 +21,8 @@ public sealed class UserDeletion(AdminClient admin)
             throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
         var hasAcls = await admin.Acls.AreEnforcedAsync();
         var acls = hasAcls ? await admin.Acls.ListAsync(new()) : [];
-        await RequireClosedResourcesAsync(user, acls);
+        if (UserGrants.FindSoleProtection(user, acls) is { } sole)
+            await admin.Acls.RequireClosedWithoutAsync(sole, $"Deleting {user}", IsForced);
         var others = users.Select(one => one.Key).Where(name => name != user);
         if (!IsForced && await admin.Users.FindOwnPrincipalAsync() == Principal.User(user) && !await HasAdministratorAsync(others, hasAcls))
             throw new AdminException(
@@ -40,40 +41,25 @@ public sealed class UserDeletion(AdminClient admin)
 
     public Task ApplyAsync(UserDeletionPlan plan) => admin.Users.DeleteAsync(plan.User);
 
-    private async Task RequireClosedResourcesAsync(string user, IReadOnlyList<Acl> acls)
-    {
-        const string Setting = "allow.everyone.if.no.acl.found";
-        if (UserGrants.FindSoleProtection(user, acls) is not { } sole)
-            return;
-        var policy = await admin.Acls.FindPolicyAsync();
-        if (policy is { AllowsWithoutAcl: true })
-            throw new AdminException(
-                $"Deleting {user} would open a resource to everyone, because {Setting} is true and its only ACL is '{sole}'. First add "
-                    + "an ACL of another user for that resource."
-            );
-        if (policy is null && !IsForced)
-            throw new AdminException(
-                $"Deleting {user} would leave a resource without ACLs ('{sole}'), and the broker does not reveal {Setting}. If that "
-                    + "setting is true, the resource would be open to everyone.",
-                AdminFault.UserDeletionRisky
-            );
-    }
-
     private async Task<bool> HasAdministratorAsync(IEnumerable<string> users, bool hasAcls)
     {
         foreach (var user in users)
         {
-            if (
-                !hasAcls
-                || await admin.Acls.CheckAsync(new(Principal.User(user), Acl.Wildcard), AclOperation.Alter, Resource.Cluster)
-                    is { Decision.IsAllowed: true }
-                        or { OppositeHosts: [_, ..] }
-            )
+            if ((!hasAcls || await MayAlterClusterAsync(user)) && !await HasDisabledPasswordAsync(user))
                 return true;
         }
 
         return false;
     }
+
+    private async Task<bool> MayAlterClusterAsync(string user) =>
+        await admin.Acls.CheckAsync(new(Principal.User(user), Acl.Wildcard), AclOperation.Alter, Resource.Cluster)
+            is { Decision.IsAllowed: true }
+                or { OppositeHosts: [_, ..] };
+
+    /// <summary>A disabled password still has SCRAM credentials. The management API reports it as an empty hash, like RabbitMQ.</summary>
+    private async Task<bool> HasDisabledPasswordAsync(string user) =>
+        (string?)(await new ManagementClient(admin.Cluster).TryFindUserAsync(user))?["password_hash"] is "";
 
     /// <summary>Lists the ACLs and quotas that are deleted with a user, as far as the caller may see them.</summary>
     internal static async Task<List<PlanWarning>> ListGrantsAsync(Cluster cluster, string user)

@@ -105,8 +105,28 @@ public sealed class AclClient(Cluster cluster)
         static Resource? OwnerOf(Resource target) => target.Type == ResourceType.Topic ? RocketMqTopics.OwnerOf(target.Name) : null;
     }
 
+    /// <summary>Throws <see cref="AdminException"/> if deleting a resource's only ACL would open the resource to everyone.</summary>
+    /// <param name="change">The subject of the error message, such as "Deleting alice".</param>
+    /// <param name="isForced">Whether to proceed if the broker hides its authorizer settings.</param>
+    internal async Task RequireClosedWithoutAsync(Acl sole, string change, bool isForced)
+    {
+        const string Setting = "allow.everyone.if.no.acl.found";
+        var policy = await FindPolicyAsync();
+        if (policy is { AllowsWithoutAcl: true })
+            throw new AdminException(
+                $"{change} would open a resource to everyone, because {Setting} is true and its only ACL is '{sole}'. First add "
+                    + "an ACL of another user for that resource."
+            );
+        if (policy is null && !isForced)
+            throw new AdminException(
+                $"{change} would leave a resource without ACLs ('{sole}'), and the broker does not reveal {Setting}. If that "
+                    + "setting is true, the resource would be open to everyone.",
+                AdminFault.UserDeletionRisky
+            );
+    }
+
     /// <summary>Reads the authorizer settings of one broker; null if it hides them, as Kafka does.</summary>
-    internal async Task<AccessPolicy?> FindPolicyAsync()
+    private async Task<AccessPolicy?> FindPolicyAsync()
     {
         var id = new NodeId((await cluster.DescribeAsync([])).Brokers.Keys.First());
         var broker = await cluster.ConnectAsync(id);

@@ -269,7 +269,7 @@ internal sealed class MigrationPlan
             Note(user, "users", "the target has this user too, and the migration replaces its password and tags with those of the source");
 
         var names = Items(export["users"]).Select(NameOf).ToHashSet(StringComparer.Ordinal);
-        foreach (var user in users.Where(user => hasAllHosts && HashOf(user).Length > 0 && !names.Contains(NameOf(user))))
+        foreach (var user in users.Where(user => hasAllHosts && user["password_hash"] is not null && !names.Contains(NameOf(user))))
             Note(
                 user,
                 "users",

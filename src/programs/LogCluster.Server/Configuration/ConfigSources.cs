@@ -13,7 +13,7 @@ namespace LogCluster.Server.Configuration;
 internal static class ConfigSources
 {
     /// <summary>The settings which show that other machines must connect. Without them, the node binds to loopback.</summary>
-    private static readonly string[] NetworkKeys =
+    public static readonly string[] NetworkKeys =
     [
         "listeners",
         "advertised.listeners",

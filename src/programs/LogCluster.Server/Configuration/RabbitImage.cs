@@ -127,7 +127,10 @@ internal sealed partial class RabbitImage
         if (!IsImage)
             return added;
         added.AddRange(
-            listeners.Settings().Where(setting => setting.Value is { Length: > 0 }).Select(setting => OfImage(setting.Key, setting.Value!))
+            listeners
+                .Settings(opensKafka: Array.Exists(ConfigSources.NetworkKeys, IsGiven))
+                .Where(setting => setting.Value is { Length: > 0 })
+                .Select(setting => OfImage(setting.Key, setting.Value!))
         );
         var own = given.FindLast(value => value.Key is "log.dirs" or "log.dir")?.Value;
         if (own is null)

@@ -3,12 +3,14 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Translates the addresses and TLS options of rabbitmq.conf. Each AMQP listener shares its security with a Kafka listener, which binds to
-/// the same host, so that no port is more widely reachable than the file asks for. Throws <see cref="BrokerConfigurationException"/>.
+/// Translates the addresses and TLS options of rabbitmq.conf. Each AMQP listener shares its security with a Kafka listener, which
+/// RabbitMQ lacks and which therefore binds to loopback by default. Throws <see cref="BrokerConfigurationException"/>.
 /// </summary>
 /// <param name="applied">The supported settings by key.</param>
 internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting> applied)
 {
+    private const string Loopback = "127.0.0.1";
+
     /// <summary>The setting that enables TLS or disables passwords; null without one.</summary>
     public RabbitSetting? SecuritySetting =>
         Below("listeners.ssl.")
@@ -50,7 +52,9 @@ internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting>
 
     private (string Host, string Port)? Tls => Split(Below("listeners.ssl.").FirstOrDefault()?.Value);
 
-    public IEnumerable<(string Key, string? Value)> Settings()
+    /// <summary>Returns the node settings for the listeners.</summary>
+    /// <param name="opensKafka">Whether other machines must reach the Kafka listeners, which then bind to the same hosts as AMQP.</param>
+    public IEnumerable<(string Key, string? Value)> Settings(bool opensKafka)
     {
         if (Plain is null && Tls is null)
             throw new BrokerConfigurationException("listeners.tcp is none, and listeners.ssl is not set, so no AMQP client could connect.");
@@ -61,8 +65,9 @@ internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting>
             );
         yield return (RabbitImage.ListenersKey, Join(Plain, Tls));
         // The console and health checks need a plaintext Kafka listener. Without plaintext AMQP it stays on loopback.
-        if (Tls is not null || Plain?.Host != "")
-            yield return ("listeners", Join((Plain?.Host ?? "127.0.0.1", "9092"), Tls is var (host, _) ? (host, "9093") : null));
+        var (plainHost, tlsHost) = opensKafka ? (Plain?.Host ?? Loopback, Tls?.Host ?? Loopback) : (Loopback, Loopback);
+        if (Tls is not null || plainHost != "")
+            yield return ("listeners", Join((plainHost, "9092"), Tls is null ? null : (tlsHost, "9093")));
         var api = HasHttps ? "management.ssl" : "management.tcp";
         var (apiHost, apiPort) = Split($"{ValueOf($"{api}.ip")}:{ValueOf($"{api}.port") ?? "15672"}")!.Value;
         yield return ("amqp.management.listener", $"{(HasHttps ? "https://" : "")}{apiHost}:{apiPort}");

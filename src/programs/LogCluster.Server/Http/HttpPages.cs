@@ -43,7 +43,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         Page("/health/live", (_, _) => Task.FromResult(HttpPage.Json(200, new Liveness(Live: true))));
         Page("/health/ready", (_, access) => Task.FromResult(Ready(access)));
         Page("/health/safe-to-stop", SafeToStopAsync);
-        Page("/metrics", (context, _) => MetricsAsync(AccessOf(context)));
+        Page("/metrics", (_, access) => MetricsAsync(access));
         Page("/log", (_, access) => Task.FromResult(Log(access)));
         Page("/groups", (_, access) => groups.ListAsync(access));
         // The name of a group may have slashes.
@@ -96,8 +96,8 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private Access AccessOf(HttpContext context) => node.AccessOf(HttpCaller.Of(context), NameOf(context));
 
     /// <summary>
-    /// Returns the permissions for the log, the groups and the health details. Without an authorizer, every user may read them, but a node
-    /// that requires credentials shows them to no anonymous caller.
+    /// Returns the permissions for the log, the health details, and the names of topics and groups. Without an authorizer, every user may
+    /// read them, but a node that requires credentials shows them to no anonymous caller.
     /// </summary>
     private Access ReaderAccessOf(HttpContext context) =>
         node.Authorizer.Policy is null

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Net;
 using System.Text.Json;
-using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Core.Security;
@@ -24,6 +24,10 @@ internal static class UsersApplyCommand
                 + "\"operations\": [\"read\"], \"deny\": false, \"host\": \"*\"}]}]. A user without acls loses all of them.",
         };
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
+        var force = new Option<bool>("--force")
+        {
+            Description = "Delete a resource's only ACLs on a cluster that hides its authorizer settings.",
+        };
         return new LogctlCommand(
             "apply",
             "Apply passwords and ACLs from a file. Users are never deleted.",
@@ -32,59 +36,58 @@ internal static class UsersApplyCommand
         {
             file,
             wait,
+            force,
         }.WithChange(common, async context =>
         {
             var wanted = WantedUser.Read(context.Get(file));
             var delay = new RetryDelay(TimeProvider.System, context.Get(wait) is { } text ? WaitOption.Parse(text) : TimeSpan.Zero);
+            var replacement = new AclReplacement(context.Admin) { IsForced = context.Get(force) };
+            var plan = await WaitOption.RetryAsync(delay, () => ApplyAclsAsync(replacement, wanted, context.IsDryRun), IsTransient);
             using var rows = context.Rows("user", "changes");
             foreach (var user in wanted)
-                rows.Write(
-                    user.Name,
-                    await WaitOption.RetryAsync(
-                        delay,
-                        () => ApplyAsync(context.Admin, user, context.IsDryRun),
-                        fault =>
-                            fault.Fault == AdminFault.NoController || fault.Error is ErrorCode.NotController or ErrorCode.RequestTimedOut
-                    )
-                );
+            {
+                if (plan is null && user.Acls.Count > 0)
+                    await CommandContext.Errors.WriteLineAsync(
+                        $"Skipped the ACLs of {user.Name}: the cluster has no authorizer. Set authorizer.class.name, and apply the file "
+                            + "again."
+                    );
+                var changes = await WaitOption.RetryAsync(delay, () => SetPasswordAsync(context, user), IsTransient);
+                changes.AddRange(plan is null ? [] : Describe(plan[user.Name], context.IsDryRun));
+                rows.Write(user.Name, changes);
+            }
         });
     }
 
-    private static async Task<List<string>> ApplyAsync(AdminClient admin, WantedUser user, bool isDryRun)
+    private static bool IsTransient(AdminException fault) =>
+        fault.Fault == AdminFault.NoController || fault.Error is ErrorCode.NotController or ErrorCode.RequestTimedOut;
+
+    private static async Task<IReadOnlyDictionary<string, AclChanges>?> ApplyAclsAsync(
+        AclReplacement replacement,
+        IReadOnlyList<WantedUser> users,
+        bool isDryRun
+    )
     {
-        var changes = await ApplyAclsAsync(admin, user, isDryRun);
-        if (user.Password is null)
-            return changes;
-        if (isDryRun)
-            return ["would set the password", .. changes];
-        await admin.Users.SetPasswordAsync(user.Name, user.Password);
-        return ["password set", .. changes];
+        var plan = await replacement.PlanAsync(users.ToDictionary(user => user.Name, user => user.Acls, StringComparer.Ordinal));
+        if (plan is not null && !isDryRun)
+            await replacement.ApplyAsync(plan);
+        return plan;
     }
 
-    private static async Task<List<string>> ApplyAclsAsync(AdminClient admin, WantedUser user, bool isDryRun)
+    private static async Task<List<string>> SetPasswordAsync(CommandContext context, WantedUser user)
     {
-        try
-        {
-            var present = await admin.Acls.ListAsync(new AclFilter(Principal: $"{Principal.User(user.Name)}"));
-            var (missing, surplus) = (user.Acls.Except(present).ToList(), present.Except(user.Acls).ToList());
-            if (isDryRun)
-                return [.. missing.Select(acl => $"would add {acl}"), .. surplus.Select(acl => $"would delete {acl}")];
-            // In this order, so that a client is never denied what both lists allow.
-            if (missing.Count > 0)
-                await admin.Acls.AddAsync(missing);
-            if (surplus.Count > 0)
-                await admin.Acls.DeleteAsync(surplus.Select(AclFilter.Exactly));
-            return [.. missing.Select(acl => $"added {acl}"), .. surplus.Select(acl => $"deleted {acl}")];
-        }
-        catch (AdminException e) when (e.Error == ErrorCode.SecurityDisabled)
-        {
-            if (user.Acls.Count > 0)
-                await CommandContext.Errors.WriteLineAsync(
-                    $"Skipped the ACLs of {user.Name}: the cluster has no authorizer. Set authorizer.class.name, and apply the file again."
-                );
+        if (user.Password is null)
             return [];
-        }
+        if (context.IsDryRun)
+            return ["would set the password"];
+        await context.Admin.Users.SetPasswordAsync(user.Name, user.Password);
+        return ["password set"];
     }
+
+    private static IEnumerable<string> Describe(AclChanges changes, bool isDryRun) =>
+        [
+            .. changes.Added.Select(acl => $"{(isDryRun ? "would add" : "added")} {acl}"),
+            .. changes.Deleted.Select(acl => $"{(isDryRun ? "would delete" : "deleted")} {acl}"),
+        ];
 }
 
 /// <summary>The desired state of a user in a <c>users apply</c> file. A null password leaves the user's credentials unchanged.</summary>
