@@ -75,6 +75,7 @@ public sealed class QueueRepairTests
         await using var node = await StartAsync();
         var logctl = new Logctl(node.Brokers.Bootstrap);
         using var console = await ServedConsole.StartAsync(logctl);
+        (await logctl.RunAsync("queues create jobs --config x-max-lenght=1")).Failed(2, "x-max-lenght is not a queue argument");
         await logctl.LinesAsync("queues create jobs --config x-queue-type=quorum --config x-auto-created=true");
         await logctl.LinesAsync("queues publish jobs", "poison");
         await logctl.LinesAsync("queues skip jobs --offset 0 --execute");

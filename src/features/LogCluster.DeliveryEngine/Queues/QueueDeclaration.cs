@@ -14,6 +14,9 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>The user who declared the queue; null if unknown.</summary>
     public Principal? Declarer { get; init; }
 
+    /// <summary>The share group settings that the queue's arguments contain. They override those of the group.</summary>
+    public IReadOnlyList<KeyValuePair<string, string>> GroupSettings { get; init; } = [];
+
     /// <summary>The highest priority that the queue distinguishes; 0 if it ignores priorities.</summary>
     public int PriorityMax { get; init; }
 
@@ -66,6 +69,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
                 QueueSettings.DeliveryLimitKey when DeliveryLimit is { } limit && number != limit => "its delivery limit",
                 "share.retry.backoff.ms" or "share.retry.backoff.max.ms" when RetryDelay is not null => "its delayed retries",
                 "errors.deadletterqueue.topic.name" when RoutesDeadLetters && value?.Trim().Length > 0 => "its dead-letter target",
+                _ when GroupSettings.Any(own => own.Key == key && own.Value != value?.Trim()) => "another value",
                 _ => null,
             };
             if (declared is not null)

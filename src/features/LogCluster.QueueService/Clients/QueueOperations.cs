@@ -265,7 +265,9 @@ internal sealed class QueueOperations(ClientSession session)
         queue.RequireSame("x-queue-type", arguments.Type, new QueueArguments(queue.Arguments).Type);
         foreach (var argument in arguments.Compared)
             queue.RequireSame(argument, request.Arguments);
-        // An unchanged binary may use a queue that somebody has declared over a topic for it.
+        // An unchanged binary may use a queue that somebody has declared over a topic, or with share group settings, for it.
+        foreach (var (key, value) in arguments.GroupSettings)
+            queue.RequireSame(key, value, queue.Options.Declaration.GroupSettings.FirstOrDefault(own => own.Key == key).Value ?? "none");
         if (arguments.Topic is not null)
             queue.RequireSame("x-topic", request.Arguments);
     }
@@ -275,7 +277,9 @@ internal sealed class QueueOperations(ClientSession session)
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
         var isGenerated = Declarations.IsGenerated(name);
-        arguments.Check(described, QueueBehavior.OfNewQueue(Node));
+        arguments.Check(described, QueueBehavior.OfNewQueue(Node), Node.Config, hasGroup: !IsInMemory(request));
+        if (arguments.FindContradiction() is { } contradiction)
+            throw AmqpException.Precondition($"invalid args for {described}: {contradiction.Message}");
         if (arguments.IsAutoCreated && !AutoCreatedQueues.IsValidName(name))
             throw AmqpException.Precondition($"cannot create {described}: its name has a line break, or more than 251 bytes");
         if (arguments.IsAutoCreated && (IsTemporary(request) || arguments.Topic is not null || isGenerated))

@@ -1,4 +1,6 @@
 using System.Globalization;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
@@ -12,8 +14,20 @@ internal readonly record struct QueueArguments(FieldTable Table)
     private const string TopicKey = "x-topic";
     private const string DeliveryLimitKey = "x-delivery-limit";
 
+    private const string GroupPrefix = "share.";
+
     /// <summary>The maximum duration: ten years, as in RabbitMQ.</summary>
     public const long DurationMsMax = 315_360_000_000;
+
+    /// <summary>The share group settings that affect AMQP consumers, and are therefore accepted as arguments.</summary>
+    private static readonly string[] GroupKeys =
+    [
+        "share.delivery.count.limit",
+        "share.ordering",
+        "share.record.ttl.ms",
+        "share.retry.backoff.max.ms",
+        "share.retry.backoff.ms",
+    ];
 
     private static readonly string[] ComparedForAnyType =
     [
@@ -30,6 +44,15 @@ internal readonly record struct QueueArguments(FieldTable Table)
     /// </summary>
     public IEnumerable<string> Compared =>
         ComparedForAnyType.Except(IsQuorum ? [PriorityKey, "x-queue-mode"] : [DeliveryLimitKey], StringComparer.Ordinal);
+
+    /// <summary>The arguments that are share group settings, as text. Omits invalid ones, which an older release may have stored.</summary>
+    public List<KeyValuePair<string, string>> GroupSettings =>
+        [
+            .. from argument in Table.Fields.DistinctBy(one => one.Name, StringComparer.Ordinal)
+            where GroupKeys.Contains(argument.Name, StringComparer.Ordinal)
+            where ConfigTable.Find(ConfigScope.Group, argument.Name)!.Validate(TextOf(argument)) is null
+            select KeyValuePair.Create(argument.Name, TextOf(argument)),
+        ];
 
     public string Type => Table.Find(TypeKey)?.ToString() ?? "classic";
 
@@ -66,7 +89,8 @@ internal readonly record struct QueueArguments(FieldTable Table)
 
     /// <summary>Validates the arguments of a new queue. Throws <see cref="AmqpException"/> if they are invalid.</summary>
     /// <param name="queue">The queue's description for error messages.</param>
-    public void Check(string queue, QueueBehavior behavior)
+    /// <param name="hasGroup">Whether the queue is stored in a topic, and therefore has a share group.</param>
+    public void Check(string queue, QueueBehavior behavior, NodeConfig node, bool hasGroup)
     {
         foreach (var field in Table.Fields)
         {
@@ -86,10 +110,23 @@ internal readonly record struct QueueArguments(FieldTable Table)
                 SingleActiveKey when field.Flag is null => "it must be a boolean",
                 TopicKey when field.Text is null or "" => "it must be the name of a topic",
                 ['x', '-', .. var key] => QueueOptions.FaultOf(key, field),
-                _ => null,
+                _ when !field.Name.StartsWith(GroupPrefix, StringComparison.Ordinal) => null,
+                _ when !GroupKeys.Contains(field.Name, StringComparer.Ordinal) => $"a queue accepts only {string.Join(", ", GroupKeys)}",
+                _ when !hasGroup => "it requires a durable queue",
+                _ => GroupConfigs.Validate(node, [new(field.Name, TextOf(field))]),
             };
             if (fault is not null)
                 throw AmqpException.Precondition($"invalid arg '{field.Name}' for {queue}: {fault}");
         }
     }
+
+    /// <summary>Returns an error if another argument overrides one of the <see cref="GroupSettings"/>; otherwise null.</summary>
+    public Fault? FindContradiction() =>
+        GroupSettings is [_, ..] settings
+            ? new QueueOptions(new() { Arguments = Table.Bytes.ToArray() }, policy: null).Declaration.FaultOfGroupKeys(
+                settings.Select(setting => (setting.Key, (string?)setting.Value))
+            )
+            : null;
+
+    private static string TextOf(Field argument) => argument.Text?.Trim() ?? argument.Integer?.ToString(CultureInfo.InvariantCulture) ?? "";
 }

@@ -72,6 +72,7 @@ internal sealed class QueueOptions
                 : new(behavior.FollowsRabbit43 ? MessageFormat.WithMiddlePriority : MessageFormat.Published)
                 {
                     Declarer = Caller.TryParse(queue.Owner)?.Principal,
+                    GroupSettings = arguments.GroupSettings,
                     PriorityMax =
                         !behavior.FollowsRabbit43 ? Math.Min(arguments.PriorityMax, byte.MaxValue - (behavior.HasPriority255 ? 0 : 1))
                         : arguments.Topic is null ? QuorumPriorityMax

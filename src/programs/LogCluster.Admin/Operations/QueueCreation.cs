@@ -9,6 +9,29 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Creates a durable AMQP queue, or a share group if a topic is specified or the cluster has no AMQP.</summary>
 public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 {
+    /// <summary>The queue arguments that have an effect. A node validates those that start with <c>share.</c> itself.</summary>
+    private static readonly string[] KnownArguments =
+    [
+        "x-auto-created",
+        "x-consumer-timeout",
+        "x-dead-letter-exchange",
+        "x-dead-letter-routing-key",
+        "x-delayed-retry-max",
+        "x-delayed-retry-min",
+        "x-delayed-retry-type",
+        "x-delivery-limit",
+        "x-expires",
+        "x-max-length",
+        "x-max-length-bytes",
+        "x-max-priority",
+        "x-message-ttl",
+        "x-overflow",
+        "x-queue-mode",
+        "x-queue-type",
+        "x-single-active-consumer",
+        "x-topic",
+    ];
+
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
     /// <summary>Plans the queue's creation. Rejects a name that is in use, and a binding to a missing exchange.</summary>
@@ -63,6 +86,12 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 
     private async Task<CreationPlan> PlanDeclarationAsync(string host)
     {
+        var unknown = queue.Settings.Keys.Except(KnownArguments, StringComparer.Ordinal);
+        if (unknown.FirstOrDefault(key => !key.StartsWith("share.", StringComparison.Ordinal)) is { } name)
+            throw new AdminException(
+                $"{Excerpt.Of(name)} is not a queue argument. Use a share.* setting, or one of {string.Join(", ", KnownArguments)}.",
+                AdminFault.InvalidInput
+            );
         if (await _amqp.FindQueueAsync(host, queue.Name) is not null)
             throw new AdminException($"The queue {queue.Name} already exists.");
         // The first declaration in a virtual host creates its standard exchanges.
