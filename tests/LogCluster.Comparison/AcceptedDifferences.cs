@@ -197,6 +197,7 @@ internal static class AcceptedDifferences
         new(ApiKey.StreamsGroupTopologyDescriptionUpdate, "", "ErrorMessage", OwnWords),
         .. from key in new[] { "max.records.per.second", "ordering", "record.ttl.", "retry.backoff." }
         select new Rule(ApiKey.DescribeConfigs, "", $"[share.{key}", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "[share.isolation.level].Value", "by default, our share groups get no aborted records"),
         new(ApiKey.DescribeConfigs, "", "[consumption.", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[amqp.", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[rocketmq.", OwnConfig),

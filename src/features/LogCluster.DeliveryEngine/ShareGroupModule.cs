@@ -27,6 +27,9 @@ public sealed class ShareGroupModule : INodeModule
         host.Services.ShareProgress.Register(queues);
         host.Services.BrokerCalls.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, queues.Load));
         host.Services.BrokerCalls.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, queues.Verify));
+        var holds = new RetentionHolds(queues.Coordinator, host.Services.Groups, queues.Services);
+        host.Node.Partitions.RetentionHolds.Register(holds);
+        host.Services.BrokerCalls.Add(RpcCalls.ListQueueStarts, (request, _) => holds.ListStartsAsync(request));
     }
 
     private static EmptyMessage ForEachQueue(QueuePartitions request, Action<ShareKey> action)
@@ -69,6 +72,7 @@ public sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePar
             producer,
             router,
             shared.Topics,
+            shared.ManagedTopics,
             memory,
             node.InjectedOr(QueueRules.Default)
         );

@@ -33,7 +33,9 @@ public static class TopicKinds
         var isExchange = settings.ContainsKey(ExchangeTypeKey);
         if (AmqpTopics.QueueIdIn(settings) is not null)
             return isExchange ? TopicKind.QueueDelay : TopicKind.Queue;
-        return isExchange ? TopicKind.Exchange : TopicKind.Ordinary;
+        return isExchange ? TopicKind.Exchange
+            : ShareDeadLetterTopics.Includes(topic) ? TopicKind.ShareDeadLetters
+            : TopicKind.Ordinary;
     }
 
     /// <summary>
@@ -48,7 +50,7 @@ public static class TopicKinds
                 return kind;
         }
 
-        return TopicKind.Ordinary;
+        return ShareDeadLetterTopics.Includes(name) ? TopicKind.ShareDeadLetters : TopicKind.Ordinary;
     }
 
     /// <summary>Returns the topics whose messages a <em>derived</em> topic stores; none for any other topic.</summary>
@@ -59,11 +61,15 @@ public static class TopicKinds
             TopicKind.RocketMqRetry or TopicKind.RocketMqDeadLetters => RocketMqTopics.ParseSources(
                 settings.GetValueOrDefault(RocketMqTopics.SourcesKey)
             ),
+            TopicKind.ShareDeadLetters => [ShareDeadLetterTopics.SourceOf(topic)!],
             _ => [],
         };
 
     /// <summary>Returns whether topics of this kind have <see cref="SourcesOf">sources</see>.</summary>
-    public static bool IsDerived(this TopicKind kind) => kind.IsOfRocketMq();
+    public static bool IsDerived(this TopicKind kind) => kind.IsOfRocketMq() || kind == TopicKind.ShareDeadLetters;
+
+    /// <summary>Returns whether nodes create topics of this kind for the dead letters of a group.</summary>
+    public static bool IsOfDeadLetters(this TopicKind kind) => kind is TopicKind.RocketMqDeadLetters or TopicKind.ShareDeadLetters;
 
     /// <summary>Returns whether an AMQP queue or a delayed exchange owns topics of this kind.</summary>
     public static bool IsOfQueue(this TopicKind kind) => kind is TopicKind.Queue or TopicKind.QueueDelay;
@@ -98,4 +104,7 @@ public enum TopicKind
 
     /// <summary>Stores the dead letters of a RocketMQ group.</summary>
     RocketMqDeadLetters,
+
+    /// <summary>Stores the dead letters of one topic for a share group that has no configured dead-letter topic.</summary>
+    ShareDeadLetters,
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
 using LogCluster.Core.Security;
@@ -208,6 +209,12 @@ public static class FindingText
                 + $"Send {Them(f.Count)} again",
             Finding.HalfMessagesUndecided f => $"no RocketMQ producer has decided {Plural.Of(f.Count, "half message")}. Resolve "
                 + $"{Them(f.Count)} with logctl exchanges commit or cancel. For the ids, run: logctl exchanges pending {f.Exchange}",
+            Finding.RetentionHeld f => $"{QueueText.TitleOf(f.Group)} holds back the retention of topic {f.Topic}, whose oldest "
+                + $"unprocessed message is {Units.Duration(f.AgeSeconds)} old. Start its consumers, or set retention.ms on the topic. "
+                + $"If it is abandoned, run: logctl {RemovalOf(f.Group, f.Topic)}",
+            Finding.DeadLettersWaiting f when RocketMqTopics.GroupOf(f.Topic) is null => $"the automatic dead-letter topic {f.Topic} has "
+                + $"{(f.IsComplete ? "" : "at least ")}{Plural.Of(f.Count, "dead letter")}. Discard {Them(f.Count)} with logctl topics "
+                + $"trim, or fix the cause and run: logctl deadletters redrive {f.Topic}",
             Finding.DeadLettersWaiting f => $"RocketMQ group {RocketMqTopics.GroupOf(f.Topic)} has {(f.IsComplete ? "" : "at least ")}"
                 + $"{Plural.Of(f.Count, "dead letter")}. Fix the consumer, and run: logctl deadletters redrive {f.Topic}",
             Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
@@ -288,6 +295,12 @@ public static class FindingText
         };
 
     private static string Responding(int count, int total) => $"{count} of {total} respond{(count == 1 ? "s" : "")}";
+
+    /// <summary>Returns the command that releases an abandoned group's hold on a topic.</summary>
+    private static string RemovalOf(DiagnosedGroup group, string topic) =>
+        group.Declared is { } queue ? $"queues delete {QueueText.WordsFor(queue.Name, queue.Vhost)}"
+        : group.Description.IsQueue ? $"groups delete {SafeText.Quote(group.Description.Group)}"
+        : $"topics delete {topic}";
 
     private static string Them(long count) => count == 1 ? "it" : "them";
 

@@ -47,6 +47,43 @@ public sealed class OneQueueTests : IDisposable
     }
 
     [Fact]
+    public void Share_group_settings_apply_as_arguments_also_after_a_restart()
+    {
+        _node.Broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("ordered", new() { ["share.ordering"] = "key", ["share.retry.backoff.ms"] = 60_000 });
+            await channel.FillAsync("ordered", ["a", "b"]);
+        });
+        _node.Restart(isClean: true);
+        _node.Broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("ordered");
+            var first = (await channel.GetAsync("ordered"))!;
+            Assert.Null(await channel.GetAsync("ordered"));
+            channel.Reject(first, requeue: true);
+            Assert.Null(await channel.GetAsync("ordered"));
+            await _node.Broker.Delay(TimeSpan.FromSeconds(61));
+            Assert.Equal("a", (await channel.GetAsync("ordered"))!["body"]);
+            Assert.Equal(406, await channel.DeclareAsync("ordered", new() { ["share.ordering"] = "none" }).RefusalAsync());
+        });
+        Assert.Equal(
+            ErrorCode.InvalidConfig,
+            _node.TryConfigure(ConfigResource.GroupType, "ordered-queue", "share.ordering", "none").ErrorCode
+        );
+    }
+
+    [Theory]
+    [InlineData("share.ordring", "key")]
+    [InlineData("share.ordering", "random")]
+    [InlineData("share.delivery.count.limit", "1000")]
+    [InlineData("share.max.records.per.second", "10")]
+    [InlineData("share.record.ttl.ms", "5")]
+    public void A_share_group_setting_that_would_have_no_effect_is_rejected_as_an_argument(string key, string value) =>
+        _node.Broker.RunAmqp(async channel =>
+            Assert.Equal(406, await channel.DeclareAsync("work", new() { [key] = value, ["x-message-ttl"] = 1_000 }).RefusalAsync())
+        );
+
+    [Fact]
     public void Members_and_consumers_share_the_delivery_limit_and_the_dead_letter_exchange()
     {
         var worker = new Worker(_node, group: Declare(Into("parked", ("x-queue-type", "quorum"), ("x-delivery-limit", 1))));

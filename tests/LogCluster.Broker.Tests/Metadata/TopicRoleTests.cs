@@ -29,6 +29,7 @@ public sealed class TopicRoleTests : IDisposable
         (TopicKind.RocketMqDelay, "t.rmq.delayed", "t%rmq%delayed"),
         (TopicKind.RocketMqRetry, "g.rmq.retry", "%RETRY%g"),
         (TopicKind.RocketMqDeadLetters, "g.rmq.dlq", "%DLQ%g"),
+        (TopicKind.ShareDeadLetters, "dlq.t.g.auto", "dlq%t%g%auto"),
         (TopicKind.System, "__consumer_offsets", "__consumer_offsets"),
         (TopicKind.System, "_schemas", "_schemas"),
     ];
@@ -36,20 +37,20 @@ public sealed class TopicRoleTests : IDisposable
     /// <summary>The result for each of the <see cref="Topics"/>: "ok", the protocol's error code, or "no" if it reports none.</summary>
     private static readonly (string Protocol, TopicOperation Operation, string Results)[] Expected =
     [
-        ("Kafka", TopicOperation.Produce, "ok ok ok ok 87 ok ok 17 ok"),
-        ("Kafka", TopicOperation.JoinTransaction, "ok ok ok ok ok ok ok 29 29"),
-        ("Kafka", TopicOperation.Trim, "ok 44 44 44 44 ok ok 17 17"),
-        ("Kafka", TopicOperation.AddPartitions, "ok 37 37 37 37 37 37 37 42"),
-        ("Kafka", TopicOperation.Configure, "ok ok ok ok ok ok ok ok ok"),
-        ("Kafka", TopicOperation.Delete, "ok ok ok ok 44 ok ok 44 42"),
-        ("Kafka", TopicOperation.ReceiveFromExchange, "ok ok ok ok 40 ok ok 40 40"),
-        ("Kafka", TopicOperation.ReceiveDeadLetters, "ok ok ok ok no ok ok 40 no"),
-        ("AMQP", TopicOperation.UseAsQueueTopic, "ok 406 406 406 406 406 406 403 403"),
-        ("RocketMQ", TopicOperation.ServeRocketMq, "ok ok 16 16 29 ok ok 16 16"),
-        ("RocketMQ", TopicOperation.Produce, "ok ok 16 16 29 ok ok 16 16"),
-        ("RocketMQ", TopicOperation.AddPartitions, "ok 1 16 16 29 1 1 16 16"),
-        ("RocketMQ", TopicOperation.Delete, "ok ok 16 16 29 ok ok 16 16"),
-        ("backup", TopicOperation.BackUp, "ok ok ok ok ok ok ok no ok"),
+        ("Kafka", TopicOperation.Produce, "ok ok ok ok 87 ok ok ok 17 ok"),
+        ("Kafka", TopicOperation.JoinTransaction, "ok ok ok ok ok ok ok ok 29 29"),
+        ("Kafka", TopicOperation.Trim, "ok 44 44 44 44 ok ok ok 17 17"),
+        ("Kafka", TopicOperation.AddPartitions, "ok 37 37 37 37 37 37 ok 37 42"),
+        ("Kafka", TopicOperation.Configure, "ok ok ok ok ok ok ok ok ok ok"),
+        ("Kafka", TopicOperation.Delete, "ok ok ok ok 44 ok ok ok 44 42"),
+        ("Kafka", TopicOperation.ReceiveFromExchange, "ok ok ok ok 40 ok ok ok 40 40"),
+        ("Kafka", TopicOperation.ReceiveDeadLetters, "ok ok ok ok no ok ok ok 40 no"),
+        ("AMQP", TopicOperation.UseAsQueueTopic, "ok 406 406 406 406 406 406 ok 403 403"),
+        ("RocketMQ", TopicOperation.ServeRocketMq, "ok ok 16 16 29 ok ok ok 16 16"),
+        ("RocketMQ", TopicOperation.Produce, "ok ok 16 16 29 ok ok ok 16 16"),
+        ("RocketMQ", TopicOperation.AddPartitions, "ok 1 16 16 29 1 1 ok 16 16"),
+        ("RocketMQ", TopicOperation.Delete, "ok ok 16 16 29 ok ok ok 16 16"),
+        ("backup", TopicOperation.BackUp, "ok ok ok ok ok ok ok ok no ok"),
     ];
 
     private readonly MessageBroker _node = new(
@@ -62,6 +63,7 @@ public sealed class TopicRoleTests : IDisposable
     public TopicRoleTests()
     {
         _node.Create("plain");
+        _node.Create("dlq.t.g.auto", ("cleanup.policy", "delete"));
         _node.Create("router", ("exchange.type", "fanout"));
         _node.Create(SystemTopic.Schemas.Name, ("cleanup.policy", "compact"));
         _node.Broker.RunAmqp(async channel =>
@@ -120,16 +122,16 @@ public sealed class TopicRoleTests : IDisposable
     }
 
     [Theory]
-    [InlineData("cleanup.policy", "compact,delete", "ok 40 40 40 40 40 40 40 42")]
-    [InlineData("retention.ms", "60000", "ok ok 40 ok ok ok ok ok ok")]
-    [InlineData("retention.bytes", "1", "ok ok 40 40 ok ok ok ok ok")]
-    [InlineData("flush.policy", "async", "ok ok 40 40 40 40 40 ok ok")]
-    [InlineData("unclean.leader.election.enable", "true", "ok ok 40 40 40 40 40 ok ok")]
-    [InlineData("exchange.bindings", "elsewhere", "40 ok 40 40 40 40 40 40 40")]
-    [InlineData("exchange.check.attempts", "3", "40 ok 40 40 ok 40 40 40 40")]
-    [InlineData("amqp.queue.id", "mine", "40 40 40 40 40 40 40 40 40")]
-    [InlineData("rocketmq.managed", "false", "40 40 40 40 40 40 40 40 40")]
-    [InlineData("rocketmq.source.topics", "plain", "40 40 40 40 40 40 40 40 40")]
+    [InlineData("cleanup.policy", "compact,delete", "ok 40 40 40 40 40 40 40 40 42")]
+    [InlineData("retention.ms", "60000", "ok ok 40 ok ok ok ok ok ok ok")]
+    [InlineData("retention.bytes", "1", "ok ok 40 40 ok ok ok ok ok ok")]
+    [InlineData("flush.policy", "async", "ok ok 40 40 40 40 40 40 ok ok")]
+    [InlineData("unclean.leader.election.enable", "true", "ok ok 40 40 40 40 40 40 ok ok")]
+    [InlineData("exchange.bindings", "elsewhere", "40 ok 40 40 40 40 40 40 40 40")]
+    [InlineData("exchange.check.attempts", "3", "40 ok 40 40 ok 40 40 40 40 40")]
+    [InlineData("amqp.queue.id", "mine", "40 40 40 40 40 40 40 40 40 40")]
+    [InlineData("rocketmq.managed", "false", "40 40 40 40 40 40 40 40 40 40")]
+    [InlineData("rocketmq.source.topics", "plain", "40 40 40 40 40 40 40 40 40 40")]
     public void A_client_changes_a_setting_only_where_the_kind_permits_it(string key, string value, string expected) =>
         Assert.Equal(expected, string.Join(' ', Topics.Select(topic => TextOf(Configure(topic.Name, key, value)))));
 

@@ -17,7 +17,7 @@ public sealed class BrokerTroubleTests : IDisposable
     public BrokerTroubleTests()
     {
         _node.Create(Worker.Topic);
-        Set(("share.auto.offset.reset", "earliest"), ("share.delivery.count.limit", "2"));
+        Set(("share.auto.offset.reset", "earliest"), ("share.delivery.count.limit", "2"), ("share.retry.backoff.ms", "0"));
     }
 
     [Theory]

@@ -48,8 +48,9 @@ public sealed class QueueTests : IDisposable
     }
 
     [Fact]
-    public void The_default_delivery_limit_delays_a_job_but_does_not_discard_it()
+    public void Without_a_dead_letter_topic_the_default_delivery_limit_delays_a_job_but_does_not_discard_it()
     {
+        Set(("errors.deadletterqueue.topic.name", ""));
         Put("x");
         var worker = new Worker(_node);
         for (var attempt = 1; attempt <= 5; attempt++)
@@ -223,6 +224,16 @@ public sealed class QueueTests : IDisposable
         Assert.InRange(count, 950, 1_015);
         _node.Wait(1);
         Assert.InRange(a.Fetch().Length, 100, 101);
+    }
+
+    [Fact]
+    public void Read_uncommitted_delivers_aborted_and_open_transactions()
+    {
+        Set(("share.isolation.level", "read_uncommitted"));
+        _node.Begin(Worker.Topic, "aborted")(false);
+        _node.Begin(Worker.Topic, "open");
+        var a = new Worker(_node);
+        Assert.Equal(["aborted#1", "open#1"], [.. a.Fetch(), .. a.Fetch()]);
     }
 
     [Fact]
@@ -495,7 +506,7 @@ public sealed class QueueTests : IDisposable
     {
         var node = new MessageBroker(config);
         node.Create(Worker.Topic);
-        node.Configure(ConfigResource.GroupType, Worker.Group, ("share.auto.offset.reset", "earliest"));
+        node.Configure(ConfigResource.GroupType, Worker.Group, ("share.auto.offset.reset", "earliest"), ("share.retry.backoff.ms", "0"));
         return node;
     }
 

@@ -132,12 +132,12 @@ internal sealed class TestBroker : IDisposable
 
     public async Task<TestConnection> ConnectAsync() => new(await OpenChannelAsync(Port));
 
-    /// <summary>Connects the library of logctl and the console, as a user of <see cref="AclRequests.WithLogins"/>.</summary>
-    public Admin.AdminClient OpenAdmin(string user) =>
+    /// <summary>Connects the admin library, anonymously or as a user of <see cref="AclRequests.WithLogins"/>.</summary>
+    public Admin.AdminClient OpenAdmin(string? user = null) =>
         new(
             new Admin.Connections.ClusterAccess(_client.Network, _client.Time, "test", [new(_machine.Name, Port)], TimeSpan.FromSeconds(30))
             {
-                Dialer = new ClientSecurity(Tls: null, new("PLAIN", user, "p")).Over(_client.Network),
+                Dialer = new ClientSecurity(Tls: null, user is null ? null : new("PLAIN", user, "p")).Over(_client.Network),
             }
         );
 

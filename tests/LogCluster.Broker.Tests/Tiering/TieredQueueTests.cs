@@ -95,6 +95,17 @@ public sealed class TieredQueueTests : IDisposable
     }
 
     [Fact]
+    public void The_default_retention_deletes_only_the_uploaded_jobs_that_are_processed()
+    {
+        FillForWorkers();
+        Work(new Worker(_node), 0, Count / 2);
+        _node.Broker.SkipTime(TimeSpan.FromDays(8));
+        _node.Wait(2 * ColdSeconds);
+        Assert.InRange(LogOf(Worker.Topic).LogStartOffset, 1, Count / 2);
+        Assert.Equal(0, _node.Meters.Read("logcluster.queue.lost", Worker.Group));
+    }
+
+    [Fact]
     public void A_dead_letter_of_a_share_group_waits_for_its_body()
     {
         _node.Create("dlq.jobs", ("errors.deadletterqueue.group.enable", "true"));

@@ -64,6 +64,22 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
+    public async Task A_rejected_job_is_reported_and_redriven_without_any_setting()
+    {
+        var name = await live.NewTopicAsync();
+        var dead = $"dlq.{name}.plain.auto";
+        await Logctl.LinesAsync($"produce {name}", "poison");
+        await Logctl.LinesAsync($"consume {name} --share-group plain -n 1 --ack reject");
+        await Wait.ForAsync(
+            () => Logctl.RunAsync("health"),
+            health => health.Output.Contains($"logctl deadletters redrive {dead}", StringComparison.Ordinal)
+        );
+        await Logctl.LinesAsync($"deadletters redrive {dead} --execute");
+        Assert.Equal(["poison"], await Logctl.LinesAsync($"consume {name} --share-group plain -n 1 --follow"));
+        Assert.DoesNotContain(dead, (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_redrive_that_is_killed_goes_on_without_doubles()
     {
         var (origin, dead) = (await live.NewTopicAsync(3), await live.NewTopicAsync());

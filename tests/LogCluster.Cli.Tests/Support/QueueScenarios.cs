@@ -8,11 +8,12 @@ internal static class QueueScenarios
         await logctl.LinesAsync($"topics create {name} --partitions 1");
         await logctl.LinesAsync($"topics create dlq.{name} --config errors.deadletterqueue.group.enable=true");
         await logctl.LinesAsync($"config alter group/{name} --set errors.deadletterqueue.topic.name=dlq.{name}");
-        await logctl.LinesAsync($"produce {name} --key k --header trace=7", "good\nbad\nlater");
+        await logctl.LinesAsync($"produce {name} --key k --header trace=7", "good\nbad");
         var take = $"consume {name} --share-group {name} --count 1 --follow";
         Assert.Equal(["good"], await logctl.LinesAsync(take));
         Assert.Equal(["bad"], await logctl.LinesAsync($"{take} --ack release"));
         Assert.Equal(["bad"], await logctl.LinesAsync($"{take} --ack reject"));
+        await logctl.LinesAsync($"produce {name}", "later");
         await logctl.UntilAsync($"{name} 1 Offset rejected by client.", $"deadletters list --group {name}", "origin", "records", "reason");
         await logctl.UntilAsync("1", $"groups describe {name}", "available");
         Assert.Equal(

@@ -7,6 +7,7 @@ internal sealed class ShareGroupCalls(CallList calls)
 {
     private const string Topic = "queued";
     private const string Group = "workers";
+    private const sbyte GroupResource = 32;
 
     private int _sessionEpoch;
 
@@ -35,6 +36,23 @@ internal sealed class ShareGroupCalls(CallList calls)
         Beat("invalid: no member id", "", 0);
         Beat("an unknown group", "a", 3);
         Alter("a new group", Topic, 0);
+        // By default, only we would create a topic for the rejected record.
+        calls.Add(
+            "a share group without a dead-letter topic",
+            1,
+            new IncrementalAlterConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = GroupResource,
+                        ResourceName = Group,
+                        Configs = [new() { Name = "errors.deadletterqueue.topic.name", Value = "" }],
+                    },
+                ],
+            }
+        );
         Beat("the first member", "a", 0);
         Beat("the second member", "b", 0);
         Beat("an epoch from the future", "a", 77);
@@ -55,6 +73,9 @@ internal sealed class ShareGroupCalls(CallList calls)
         Acknowledge("invalid: a type", 3, 3, 9);
         Acknowledge("invalid: a range", 3, 2, 1);
         Acknowledge("a renewal", 3, 3, (sbyte)AcknowledgeType.Renew);
+        // Our default backoff holds the released record for a second.
+        calls.Pause();
+        calls.Pause();
         Fetch("the released record and the rest", _sessionEpoch++, 10, version: 1);
         Fetch("nothing is left", _sessionEpoch++, 10, waitMsMax: 1_000);
         _sessionEpoch = -1;

@@ -18,16 +18,17 @@ public sealed class TopicAvailabilityTests
         ("t.rmq.delayed", [("rocketmq.managed", "true"), ("exchange.type", "fanout")]),
         ("g.rmq.retry", [("rocketmq.managed", "true")]),
         ("g.rmq.dlq", [("rocketmq.managed", "true")]),
+        ("dlq.t.g.auto", []),
     ];
 
     private readonly ControllerFixture _cluster = ControllerFixture.WithBrokers(1);
 
     /// <summary>Each result lists the error codes for the <see cref="Topics"/>.</summary>
     [Theory]
-    [InlineData(TopicAvailability.Open, "0 0 0 0 0 0 0", "0 37 37 37 37 37 37", "0 0 0 0 44 0 0", 0)]
-    [InlineData(TopicAvailability.Restoring, "0 0 0 0 0 0 0", "0 37 37 37 37 37 37", "0 0 0 0 0 0 0", 0)]
-    [InlineData(TopicAvailability.StandbyCopy, "44 44 44 44 44 44 44", "44 44 44 44 44 44 44", "44 44 44 44 44 44 44", 44)]
-    [InlineData(TopicAvailability.Fenced, "0 0 0 0 0 0 0", "44 44 44 44 44 44 44", "0 0 0 0 44 0 0", 44)]
+    [InlineData(TopicAvailability.Open, "0 0 0 0 0 0 0 0", "0 37 37 37 37 37 37 0", "0 0 0 0 44 0 0 0", 0)]
+    [InlineData(TopicAvailability.Restoring, "0 0 0 0 0 0 0 0", "0 37 37 37 37 37 37 0", "0 0 0 0 0 0 0 0", 0)]
+    [InlineData(TopicAvailability.StandbyCopy, "44 44 44 44 44 44 44 44", "44 44 44 44 44 44 44 44", "44 44 44 44 44 44 44 44", 44)]
+    [InlineData(TopicAvailability.Fenced, "0 0 0 0 0 0 0 0", "44 44 44 44 44 44 44 44", "0 0 0 0 44 0 0 0", 44)]
     public void The_availability_adds_its_restrictions_to_every_kind(
         TopicAvailability availability,
         string configure,

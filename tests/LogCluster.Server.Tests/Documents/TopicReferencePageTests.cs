@@ -22,7 +22,8 @@ public sealed class TopicReferencePageTests
 
     private const string Durability = """
         A *derived* topic stores the messages of other topics, its *sources*. The source of a RocketMQ delay topic is the topic that it
-        delivers to. The sources of a retry or dead-letter topic are the topics whose messages its group has failed to process.
+        delivers to. The sources of a retry or dead-letter topic are the topics whose messages its group has failed to process. The
+        automatic dead-letter topic of a share group, `dlq.TOPIC.GROUP.auto`, has one source.
 
         A derived topic is at least as durable as each of its sources. When a source is added or becomes more durable, the controller raises
         `flush.policy` and `min.insync.replicas` on the derived topic, and disables `unclean.leader.election.enable`. It never lowers them.

@@ -18,6 +18,10 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// Builds the dead letters (KIP-1191) of one share partition for a <see cref="Shipper"/>. The shipment is stored in the share state, and
 /// its records are archived after delivery. Records wait while the topic is missing or rejects all records, or its owner lacks a
 /// permission. An individually rejected record is replaced by a reference to the original, and counts as lost.
+/// <para>
+/// A group without a configured topic uses an automatic one (<see cref="ShareDeadLetterTopics"/>). The node creates it, and writes copies
+/// under its own identity, because only readers of the source may read them. A copy that this topic rejects waits.
+/// </para>
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
@@ -25,6 +29,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     private const string PrefixKey = "errors.deadletterqueue.topic.name.prefix";
     private const int ShipmentBytesMax = 1 << 20;
     private const sbyte NoLoss = -1;
+
+    /// <summary>The room for a dead letter's own headers, which include a group id of up to 32 kB.</summary>
+    private const int HeadersBytesMax = 64 << 10;
 
     private static int LettersPerShipmentMax => Knob.Of(1_000);
 
@@ -42,14 +49,21 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// </summary>
     private (long Offset, OutgoingRecord Record)? _refused;
 
+    /// <summary>The record whose copy the automatic topic cannot store. It is read again only after a setting has changed.</summary>
+    private (long Offset, object Configs)? _uncopied;
+
+    /// <summary>Why the last attempt to create the automatic topic failed; null if it did not.</summary>
+    private Fault? _creationFault;
+
     /// <summary>The settings snapshot of the current step, so that the topic and its owner always match.</summary>
     private QueueSettings _settings = queue.Group.Settings;
 
     public bool IsClosed => queue.IsClosed;
 
-    public string Topic => _settings.DeadLetterTopic;
+    public string Topic => IsAutomatic ? AutomaticTopic ?? "" : _settings.DeadLetterTopic;
 
-    public Sender? Owner => Sender.Of(OwnerOfFormerTopic ?? _settings.Owner, $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
+    public Sender? Owner =>
+        Sender.Of(OwnerOfFormerTopic ?? (IsAutomatic ? null : _settings.Owner), $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
 
     public bool IsEmpty => queue.NextDeadLetters(1) is [];
 
@@ -63,6 +77,18 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         queue.InFlight is { } stored && stored.TopicId != services.Image.FindTopic(Topic)?.Id ? Caller.TryParse(stored.Owner) : null;
 
     private bool ReadsDeadLetters => TakesDeadLetters(queue.Source.TopicPartition.Topic);
+
+    private bool IsAutomatic => _settings.HasAutomaticDeadLetterTopics;
+
+    private string? AutomaticTopic => field ??= ShareDeadLetterTopics.NameOf(queue.Key.GroupId, queue.Source.TopicPartition.Topic);
+
+    /// <summary>The largest record to decompress. An operator raises it for an automatic topic, whose copies must not be lost.</summary>
+    private int CopyBytesMax => Math.Max(QueueLogReader.InflatedCopyBytesMax, IsAutomatic ? FindTarget(Topic)?.BatchBytesMax ?? 0 : 0);
+
+    /// <summary>Whether a broker would let users read an automatic topic without permission on its source.</summary>
+    private bool HasUnprotectedBroker =>
+        services.Producer.Owners.HasAuthorizer
+        && !services.Image.Brokers.Values.All(broker => ReleaseLevels.Supports(broker.Features, ReleaseLevel.V013));
 
     /// <summary>Sends dead letters as they become pending, until the share partition closes.</summary>
     public async Task RunAsync()
@@ -78,7 +104,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public async Task<bool> RunAndReplicateAsync(Action step)
     {
         _settings = queue.Group.Settings;
-        await CreateMissingTopicAsync();
+        await (IsAutomatic ? CreateAutomaticTopicAsync() : CreateMissingTopicAsync());
         step();
         while (!IsClosed)
         {
@@ -104,38 +130,41 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     {
         var letters = queue.NextDeadLetters(Math.Min(recordsMax, LettersPerShipmentMax));
         var name = Topic;
-        if (name.Length == 0)
+        if (name.Length == 0 && !IsAutomatic)
         {
             Archive(letters, haveDeadLetters: false);
             return null;
         }
-        if (FindDenial() is { } denial)
-        {
-            Wait(WaitReasons.DeadLettersDenied(denial));
-            return null;
-        }
         var target = FindTarget(name);
-        if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
+        if ((IsAutomatic ? FindObstacleOfAutomatic(target) : FindObstacleOfConfigured(target)) is { } obstacle)
         {
-            Wait(fault.ForDeadLetterTopic(name));
+            Wait(obstacle);
             return null;
         }
+        if (letters is [var first, ..] && _uncopied == (first.Offset, services.Image.Configs))
+            return null;
         if (FindReturning(letters) is [_, ..] returning)
         {
             Archive(returning, haveDeadLetters: false);
             return null;
         }
-        _wantsCopies = _settings.CopiesRecords;
+        _wantsCopies = IsAutomatic || _settings.CopiesRecords;
         var records = new List<OutgoingRecord>();
         var affordable = Math.Min(ShipmentBytesMax, queue.Memory.FreeBytes / 16);
         var room = Math.Min(Math.Min(target!.BatchBytesMax, affordable), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
         foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
         {
             room -= record.SizeBytesMax;
-            if (room < 0 && records.Count > 0)
+            if ((room < 0 && records.Count > 0) || (IsAutomatic && loss == LossReason.CopyRefused))
                 break;
             letters[records.Count].BodyLoss = (sbyte?)loss ?? NoLoss;
             records.Add(record);
+        }
+        if (records.Count == 0)
+        {
+            (_refused, _uncopied) = (null, (letters[0].Offset, services.Image.Configs));
+            Wait(WaitReasons.CopyRefused(letters[0].Offset).ForDeadLetterTopic(name));
+            return null;
         }
         _letters = letters[..records.Count];
         queue.ShipmentBytes = 2 * records.Sum(record => record.SizeBytesMax);
@@ -194,6 +223,22 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
 
+    private WaitReason? FindObstacleOfConfigured(DeliveryTarget? target) =>
+        FindDenial() is { } denial
+            ? WaitReasons.DeadLettersDenied(denial)
+            : (FaultOfName(Topic) ?? FaultOf(target))?.ForDeadLetterTopic(Topic);
+
+    private WaitReason? FindObstacleOfAutomatic(DeliveryTarget? target)
+    {
+        if (AutomaticTopic is not { } name)
+            return WaitReasons.SourceNameTooLong;
+        if (HasUnprotectedBroker)
+            return WaitReasons.DeadLettersUnroutable("an automatic dead-letter topic requires this release on every broker");
+        if (target is null)
+            return WaitReason.Other($"cannot be created: {_creationFault?.Message ?? $"{_creationFault?.Code}"}").ForDeadLetterTopic(name);
+        return services.Image.RoleOf(name).Kind == TopicKind.ShareDeadLetters ? null : WaitReasons.IsExchange.ForDeadLetterTopic(name);
+    }
+
     /// <summary>
     /// Returns the owner's missing permission, or null. Copying also requires READ on the source, because it exposes the record in another
     /// topic.
@@ -208,7 +253,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     /// <summary>Returns the letters that are not sent because they could form a cycle; see <see cref="DeadLetterTrail"/>.</summary>
     private List<QueueNotes.DeadLetter> FindReturning(List<QueueNotes.DeadLetter> letters) =>
-        ReadsDeadLetters
+        ReadsDeadLetters && !IsAutomatic
             ?
             [
                 .. letters
@@ -219,10 +264,11 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             : [];
 
     private IEnumerable<OutgoingRecord?> Read(List<QueueNotes.DeadLetter> letters, HashSet<long> tooLarge) =>
-        queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge);
+        queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge, CopyBytesMax);
 
     private bool TakesDeadLetters(string topic) =>
-        new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
+        services.Image.RoleOf(topic).Kind == TopicKind.ShareDeadLetters
+        || new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
 
     /// <summary>
     /// Returns why a dead-letter topic name is not allowed, or null. Kafka's default prefix substitutes for permission checks. It is waived
@@ -248,6 +294,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         if (target is null)
             return new(WaitCode.TopicMissing, $"{WaitReasons.Missing}; create it with {EnableKey}=true");
         return TakesDeadLetters(target.Topic.Name) ? null : WaitReasons.NotEnabled;
+    }
+
+    private async Task CreateAutomaticTopicAsync()
+    {
+        if (AutomaticTopic is not { } name || services.Image.FindTopic(name) is not null || HasUnprotectedBroker || IsEmpty)
+            return;
+        var copyBytesMax = Math.Max(QueueLogReader.InflatedCopyBytesMax, queue.Source.Settings.Validation.MessageBytesMax);
+        var wanted = ManagedTopic.ShareDeadLetters(name, int.CreateSaturating((long)copyBytesMax + HeadersBytesMax));
+        _creationFault = await services.ManagedTopics.CreateAsNodeAsync(wanted, new QuotaEntity(_settings.Payer.Name, ClientId: ""));
     }
 
     private async Task CreateMissingTopicAsync()

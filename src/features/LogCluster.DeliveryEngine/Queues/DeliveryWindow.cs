@@ -516,8 +516,8 @@ public sealed class DeliveryWindow
         record.Reason = reason;
         Dead.Add(record);
         Unblock(record);
-        if (Settings.DeadLetterTopic.Length > 0 && !record.IsRouted)
-            _backlog.Record(RangeOf(record, DeliveryState.Archiving));
+        if (_rules.Ships(Settings, reason) && !record.IsRouted)
+            _backlog.Record(RangeOf(record, Settings.StoresArchiving ? DeliveryState.Archiving : DeliveryState.Available));
         else if (_rules.Routes(Settings, reason) || record.IsRouted)
             Dead.HasChanges |= reason == DeathReason.Rejected;
         else

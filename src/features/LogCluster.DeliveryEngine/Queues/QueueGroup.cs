@@ -105,6 +105,7 @@ public sealed record QueueServices(
     InternalProducer Producer,
     LeaderRouter Router,
     TopicService Topics,
+    ManagedTopics ManagedTopics,
     MemoryBudget Memory,
     QueueRules Rules
 )

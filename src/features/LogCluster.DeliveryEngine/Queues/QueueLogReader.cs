@@ -22,7 +22,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// The size limit of a decompressed record copy. A small compressed record may be a thousand times larger in memory, and each queue may
     /// hold a copy.
     /// </summary>
-    private const int InflatedCopyBytesMax = 16 << 20;
+    internal const int InflatedCopyBytesMax = 16 << 20;
 
     private static int ScanBytes => Knob.Of(128 << 10);
 
@@ -394,18 +394,30 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// </summary>
     /// <param name="bytesMax">The approximate limit on buffered bytes. A single record may exceed it.</param>
     /// <param name="tooLarge">Receives the offsets of records that are too large to decompress. These also yield null.</param>
-    public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax, HashSet<long> tooLarge)
+    /// <param name="recordBytesMax">The size up to which a record is decompressed.</param>
+    public IEnumerable<OutgoingRecord?> Copy(
+        IReadOnlyList<long> offsets,
+        int bytesMax,
+        HashSet<long> tooLarge,
+        int recordBytesMax = InflatedCopyBytesMax
+    )
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
         foreach (var offset in offsets)
         {
             if (!copies.ContainsKey(offset))
-                copies = CopyFromBatch(offset, [.. offsets], bytesMax, tooLarge);
+                copies = CopyFromBatch(offset, [.. offsets], bytesMax, tooLarge, recordBytesMax);
             yield return copies.GetValueOrDefault(offset);
         }
     }
 
-    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax, HashSet<long> tooLarge)
+    private Dictionary<long, OutgoingRecord?> CopyFromBatch(
+        long offset,
+        HashSet<long> wanted,
+        int bytesMax,
+        HashSet<long> tooLarge,
+        int recordBytesMax
+    )
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
         var room = bytesMax;
@@ -429,7 +441,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             var record = records.Current;
             if (record.Offset < offset || !wanted.Contains(record.Offset))
                 continue;
-            if (record.BodySizeBytes > Math.Max(InflatedCopyBytesMax, cursor.Header.SizeBytes))
+            if (record.BodySizeBytes > Math.Max(recordBytesMax, cursor.Header.SizeBytes))
                 tooLarge.Add(record.Offset);
             copies[record.Offset] = tooLarge.Contains(record.Offset) ? null : OutgoingRecord.CopyOf(record);
             room -= record.BodySizeBytes;

@@ -24,6 +24,12 @@ public class QueueRules
     /// <summary>Returns whether a dead record goes to the router. A default delivery limit must not discard it.</summary>
     public virtual bool Routes(QueueSettings settings, DeathReason reason) => settings.Routes(reason);
 
+    /// <summary>Returns whether a dead record goes to a dead-letter topic. Default settings must not discard it.</summary>
+    public virtual bool Ships(QueueSettings settings, DeathReason reason) => settings.Ships(reason);
+
+    /// <summary>Returns the offset below which the default retention may delete records, given a group's start offset.</summary>
+    public virtual long ReleasedOffset(long startOffset) => Math.Max(startOffset, 0);
+
     /// <summary>Returns the start offset to store. The next leader must not skip a record that is still open.</summary>
     public virtual long StartOffset(long? firstOpen, long endOffset) => firstOpen ?? endOffset;
 

@@ -14,6 +14,9 @@ public sealed record QueueSettings
 {
     internal const string DeliveryLimitKey = "share.delivery.count.limit";
 
+    private const string DeadLetterTopicKey = "errors.deadletterqueue.topic.name";
+    private const string BackoffKey = "share.retry.backoff.ms";
+
     /// <summary>The minimum backoff of a record that has reached a default delivery limit, and has no dead-letter target.</summary>
     private const int OverLimitBackoffMs = 10_000;
 
@@ -67,8 +70,19 @@ public sealed record QueueSettings
     /// <summary>The group-wide delivery rate limit in records/s; 0 for no limit.</summary>
     public int RecordsPerSecond { get; init; }
 
-    /// <summary>The group's dead-letter topic; empty if dead records are routed to queues or dropped.</summary>
+    /// <summary>The group's configured dead-letter topic; empty if there is none.</summary>
     public string DeadLetterTopic { get; init; } = "";
+
+    /// <summary>
+    /// Whether failed records go to an automatic dead-letter topic for each source topic. An explicitly empty topic name disables that.
+    /// </summary>
+    public bool HasAutomaticDeadLetterTopics { get; init; }
+
+    /// <summary>
+    /// Whether the share state may mark records as archiving, which Kafka reads only from <c>share.version</c> 2 on. Without that mark, a
+    /// new leader redelivers a rejected record whose dead letter is not yet in flight.
+    /// </summary>
+    public bool StoresArchiving { get; init; } = true;
 
     /// <summary>The caller that configured the dead-letter topic; null if unknown.</summary>
     public Caller? Owner { get; init; }
@@ -91,7 +105,10 @@ public sealed record QueueSettings
     public bool HasRouter => IsDeclared && DeadLetterTopic.Length == 0;
 
     /// <summary>Whether records stay in the queue at the delivery limit, because it is a default and nothing would store them.</summary>
-    public bool RetriesBeyondLimit => HasDefaultLimit && DeadLetterTopic.Length == 0 && !Routes(DeathReason.DeliveryLimit);
+    public bool RetriesBeyondLimit => HasDefaultLimit && !Ships(DeathReason.DeliveryLimit) && !Routes(DeathReason.DeliveryLimit);
+
+    /// <summary>Returns whether a dead-letter topic receives the records that are dead for this reason. Only a user sets a TTL.</summary>
+    public bool Ships(DeathReason reason) => DeadLetterTopic.Length > 0 || (HasAutomaticDeadLetterTopics && reason != DeathReason.Expired);
 
     /// <summary>Returns whether the router forwards the records that are dead for this reason.</summary>
     public bool Routes(DeathReason reason) =>
@@ -112,9 +129,12 @@ public sealed record QueueSettings
     public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image, QueueDeclaration? declaration = null)
     {
         var group = new ConfigResource(ConfigResource.GroupType, groupId);
-        var config = image.ConfigOfGroup(groupId, defaults);
+        var overrides = image.ConfigsOf(group).SetItems(declaration?.GroupSettings ?? []);
+        var config = new GroupConfig(defaults, overrides);
         var hasDeadLetters = image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) >= FeatureLevels.DeadLettersShareVersion;
-        var hasOwnLimit = image.ConfigsOf(group).ContainsKey(DeliveryLimitKey);
+        var hasOwnLimit = overrides.ContainsKey(DeliveryLimitKey);
+        var deadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "";
+        var isOptedOut = overrides.ContainsKey(DeadLetterTopicKey) && config.ErrorsDeadletterqueueTopicName.Length == 0;
         var ofGroup = new QueueSettings
         {
             LockMs = config.ShareRecordLockDurationMs,
@@ -124,10 +144,13 @@ public sealed record QueueSettings
             TtlMs = config.ShareRecordTtlMs > 0 ? config.ShareRecordTtlMs : long.MaxValue,
             AllowsRenewal = config.ShareRenewAcknowledgeEnable,
             OffsetReset = config.ShareAutoOffsetReset,
-            BackoffMs = config.ShareRetryBackoffMs,
+            // AMQP clients expect a requeued message at once.
+            BackoffMs = declaration is null || overrides.ContainsKey(BackoffKey) ? config.ShareRetryBackoffMs : 0,
             BackoffMaxMs = config.ShareRetryBackoffMaxMs,
             RecordsPerSecond = config.ShareMaxRecordsPerSecond,
-            DeadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "",
+            DeadLetterTopic = deadLetterTopic,
+            HasAutomaticDeadLetterTopics = declaration is null && deadLetterTopic.Length == 0 && !isOptedOut,
+            StoresArchiving = hasDeadLetters,
             Owner = image.Owners.Of(group).GetValueOrDefault(config.ErrorsDeadletterqueueTopicName),
             Payer = declaration?.Declarer ?? Tenants.UserOf(groupId),
             IsHeld = config.ConsumptionHeld,

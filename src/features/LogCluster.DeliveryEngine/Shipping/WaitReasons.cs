@@ -15,6 +15,9 @@ public static class WaitReasons
     public static WaitReason CronsDenied { get; } =
         new(WaitCode.PermissionDenied, "cron messages are suspended, because their authors may not write to the exchange");
 
+    public static WaitReason SourceNameTooLong { get; } =
+        new(WaitCode.InvalidDeadLetterTopic, "its topic's name is too long for a dead-letter topic; set errors.deadletterqueue.topic.name");
+
     public static WaitReason SourceDenied(string denial) =>
         new(WaitCode.PermissionDenied, $"its source is not read, because its owner {denial}");
 
@@ -29,6 +32,11 @@ public static class WaitReasons
     public static WaitReason Keyless { get; } = new(WaitCode.RecordRejected, "is compacted, and takes no record without a key");
     public static WaitReason NotEnabled { get; } = new(WaitCode.DeadLettersDisabled, "needs errors.deadletterqueue.group.enable=true");
     public static WaitReason OwnSource { get; } = new(WaitCode.InvalidDeadLetterTopic, "is the topic that it reads");
+
+    public static WaitReason IsExchange { get; } = new(WaitCode.InvalidDeadLetterTopic, "is an exchange; delete it");
+
+    public static WaitReason CopyRefused(long offset) =>
+        new(WaitCode.RecordTooLarge, $"needs a larger max.message.bytes for the uncompressed record at offset {offset}");
 
     public static WaitReason WrongPrefix(string prefix) => new(WaitCode.InvalidDeadLetterTopic, $"does not begin with {prefix}");
 

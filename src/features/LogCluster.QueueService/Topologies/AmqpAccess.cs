@@ -169,7 +169,11 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
         var rule = Find(target.Operation ?? operation, target.Permission.InAcls);
         if (rule is { Permission: not PermissionType.Allow })
             return new(false, "an ACL says so", rule);
-        var ofKafka = authorizer.Policy!.Decide(Acls, caller, operation, target.Resource);
+        // An existing topic may inherit permissions and denials, as an automatic dead-letter topic does from its source.
+        var ofKafka =
+            target.NeedsResource && ShareDeadLetterTopics.SourceOf(target.Resource.Name) is not null
+                ? _access.Decide(operation, target.Resource)
+                : authorizer.Policy!.Decide(Acls, caller, operation, target.Resource);
         return
             ofKafka is { IsAllowed: false, Rule: null }
             && (!target.NeedsResource || authorizer.IsClusterAdministrator(caller))

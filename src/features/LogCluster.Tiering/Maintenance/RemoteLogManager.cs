@@ -191,6 +191,7 @@ public sealed class RemoteLogManager(TieringContext node)
         try
         {
             await log.Remote.RefreshAsync();
+            log.ExpiryEndOffset = replica.CanAppend ? node.Partitions.FindExpiryEndOffset(replica) ?? 0 : 0;
             log.Run(epoch, node.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), trigger);
             foreach (var slot in finished)
                 slot.OnResultSeen();

@@ -25,6 +25,9 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// <summary>The monotonic time of the next maintenance pass, unless a segment rolls earlier.</summary>
     public long DueMs { get; set; }
 
+    /// <summary>The offset below which the next pass may expire records by time. Queues still need the later records.</summary>
+    public long ExpiryEndOffset { get; set; }
+
     /// <summary>The leader epoch during the last maintenance pass.</summary>
     public LeaderEpoch Epoch { get; private set; } = LeaderEpoch.None;
 
@@ -168,10 +171,12 @@ internal sealed class TierMaintenance(RemoteLog remote)
             return;
 
         // The records before a local segment that retention removes are older, so they go too, even if the list lacks them.
-        if (
-            Log.Retention.FirstRetainedOffset(Replica.HighWatermark.Current, wallClockMs) is var retained
-            && retained > view.LocalStartOffset
-        )
+        var endOffset = Replica.HighWatermark.Current;
+        var retained = Math.Max(
+            Log.Retention.FirstRetainedOffset(Math.Min(endOffset, ExpiryEndOffset), wallClockMs),
+            Log.Retention.FirstRetainedOffset(endOffset, wallClockMs: 0)
+        );
+        if (retained > view.LocalStartOffset)
             DeleteBelow(retained, Log.Retention.CauseOfFirst(wallClockMs));
     }
 
@@ -183,7 +188,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
         foreach (var extent in extents)
         {
             excessBytes -= extent.SizeBytes;
-            var isOld = IsExpired(extent.Segment, wallClockMs);
+            var isOld = extent.EndOffset <= ExpiryEndOffset && IsExpired(extent.Segment, wallClockMs);
             if (!isOld && (retentionBytes < 0 || excessBytes < 0))
                 break;
             plan.Add((extent.EndOffset, isOld ? RemovalCause.Time : RemovalCause.Size));

@@ -86,6 +86,8 @@ public static class RpcCalls
         new(RpcId.LoadQueues, ClusterAction, BulkBytes, 6, Idempotent);
     public static RpcCall<QueuePartitions, EmptyMessage> VerifyQueues { get; } =
         new(RpcId.VerifyQueues, ClusterAction, BulkBytes, 6, Idempotent);
+    public static RpcCall<QueueStartsRequest, QueueStartList> ListQueueStarts { get; } =
+        new(RpcId.ListQueueStarts, ClusterAction, BulkBytes, StepSeconds, Idempotent);
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendLinkFrame { get; } =
         new(RpcId.SendLinkFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
 

@@ -97,6 +97,12 @@ public sealed record Retention(long Ms, bool HasSizeLimit)
 
     public static IReadOnlyList<string> Keys { get; } = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
+    /// <summary>Whether no user has set the retention time.</summary>
+    public bool IsDefault { get; init; }
+
+    /// <summary>Returns the limits that can delete a group's unread records. The default retention time waits for a queue.</summary>
+    public Retention For(bool isQueue) => new(isQueue && IsDefault ? -1 : Ms, HasSizeLimit);
+
     /// <summary>Reads the retention from a topic's settings.</summary>
     /// <param name="setting">The value of one of the <see cref="Keys"/>; null if it is unknown.</param>
     public static Retention Of(Func<string, string?> setting)

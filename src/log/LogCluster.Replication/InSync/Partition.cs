@@ -532,10 +532,14 @@ public sealed class Partition
 
     /// <summary>Applies retention, and returns the number of deleted segments. Throws <see cref="IOException"/>.</summary>
     /// <param name="isShortOfSpace">If true, a tiered log deletes its local copies of all uploaded segments.</param>
-    public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false)
+    /// <param name="expiryEndOffset">The offset from which records do not expire by time. The size limit still applies to them.</param>
+    public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false, long expiryEndOffset = long.MaxValue)
     {
         var endOffset = Math.Min(HighWatermark.Current, _settings.IsBackedUp ? Backup.FindDeletableEnd(Log) : long.MaxValue);
-        var deleted = Log.Retention.DeleteOldSegments(endOffset, wallClockMs, isShortOfSpace);
+        var heldOffset = Log.Config.IsTiered ? endOffset : Math.Min(endOffset, Math.Max(expiryEndOffset, Log.LogStartOffset));
+        var deleted = Log.Retention.DeleteOldSegments(heldOffset, wallClockMs, isShortOfSpace);
+        if (heldOffset < endOffset)
+            deleted += Log.Retention.DeleteOldSegments(endOffset, wallClockMs: 0, isShortOfSpace);
         if (deleted > 0)
             NotifyWatches();
         return deleted;

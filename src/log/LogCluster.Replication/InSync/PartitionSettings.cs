@@ -26,6 +26,9 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>Whether the log is backed up, so that records are retained until they are uploaded; see <see cref="BackupHold"/>.</summary>
     public bool IsBackedUp { get; init; }
 
+    /// <summary>Whether no user has set the retention time, which therefore spares the unprocessed messages of queues.</summary>
+    public bool HasDefaultRetention { get; init; }
+
     /// <summary>Whether a restore or a standby is writing the log. Clients see no leader meanwhile.</summary>
     public bool IsHidden { get; init; }
 

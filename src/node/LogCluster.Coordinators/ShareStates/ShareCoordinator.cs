@@ -67,6 +67,10 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     public Task<List<(ShareKey Key, ShareState State)>?> ListAsync(int shard) =>
         _shards.RunAsync(shard, (machine, _) => machine.List(), _ => null, _timeout, mayWrite: false);
 
+    /// <summary>Lists the start offsets of these topics in a shard; null if this node cannot currently serve that shard.</summary>
+    public Task<List<(ShareKey Key, long StartOffset)>?> ListStartOffsetsAsync(int shard, IReadOnlySet<Uuid> topicIds) =>
+        _shards.RunAsync(shard, (machine, _) => machine.ListStartOffsets(topicIds), _ => null, _timeout, mayWrite: false);
+
     /// <summary>Restores a share partition's state from a backup, unless the queue is in use.</summary>
     public Task<ErrorCode> RestoreAsync(ShareKey key, ShareState state) =>
         ReplaceAsync(key, epoch: 0, machine => machine.Restore(key, state));

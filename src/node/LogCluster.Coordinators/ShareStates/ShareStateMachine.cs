@@ -153,6 +153,12 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
 
     public Decision<List<(ShareKey, ShareState)>?> List() => _states.Select(entry => (entry.Key, entry.Value.Whole)).ToList();
 
+    public Decision<List<(ShareKey, long)>?> ListStartOffsets(IReadOnlySet<Uuid> topicIds) =>
+        _states
+            .Where(entry => topicIds.Contains(entry.Key.Partition.TopicId))
+            .Select(entry => (entry.Key, entry.Value.Summary.StartOffset))
+            .ToList();
+
     /// <summary>Restores a state from a backup. A state that a leader has already read is in use, and remains unchanged.</summary>
     public Decision<ErrorCode> Restore(ShareKey key, ShareState state) =>
         _states.GetValueOrDefault(key)?.Summary is var known && known is { LeaderEpoch: not Unread } && !IsStandbyCopy(key)

@@ -43,6 +43,9 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     /// <summary>Whether acknowledged records survive a power failure of all replicas.</summary>
     public bool IsDurable => FlushPolicy == "group" || FlushMessages == 1;
 
+    /// <summary>Whether neither the topic, the cluster nor the node sets the retention time.</summary>
+    public bool HasDefaultRetention => Effective("retention.ms").Source == ConfigSource.Default;
+
     public bool HasPolicy(string policy) => CleanupPolicy.Contains(policy, StringComparer.Ordinal);
 
     /// <summary>The size at which a segment rolls, in bytes.</summary>

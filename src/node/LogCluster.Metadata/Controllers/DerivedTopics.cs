@@ -19,6 +19,7 @@ namespace LogCluster.Metadata.Controllers;
 internal sealed class DerivedTopics
 {
     private const string FlushKey = "flush.policy";
+    private const string FlushMessagesKey = "flush.messages";
     private const string UncleanKey = "unclean.leader.election.enable";
 
     /// <summary>The existing topics whose names suggest a derived topic, so that no decision scans all topics.</summary>
@@ -168,8 +169,12 @@ internal sealed class DerivedTopics
         foreach (var source in TopicKinds.SourcesOf(topic, own).Where(image.Topics.ContainsKey))
         {
             var wanted = image.ConfigsOf(ConfigResource.Topic(source));
+            // Kafka lacks flush.policy, so it would block a rollback that the source permits.
+            var staysPortable = TopicKinds.Of(topic, own) == TopicKind.ShareDeadLetters && !wanted.ContainsKey(FlushKey);
             if (FlushingOf(own) < FlushingOf(wanted))
-                yield return new(source, FlushKey, "group");
+                yield return staysPortable && wanted.ContainsKey(FlushMessagesKey)
+                    ? new(source, FlushMessagesKey, "1")
+                    : new(source, FlushKey, "group");
             if (CleanElectionsOf(own) < CleanElectionsOf(wanted))
                 yield return new(source, UncleanKey, "false");
             // Two inherited minima differ only if the replication factors do, which logctl health reports.
@@ -182,7 +187,7 @@ internal sealed class DerivedTopics
     }
 
     private static Strength FlushingOf(ImmutableSortedDictionary<string, string> settings) =>
-        (settings.GetValueOrDefault(FlushKey)?.Trim(), settings.GetValueOrDefault("flush.messages")?.Trim()) switch
+        (settings.GetValueOrDefault(FlushKey)?.Trim(), settings.GetValueOrDefault(FlushMessagesKey)?.Trim()) switch
         {
             ("group", _) or (_, "1") => Strength.Enabled,
             (null, _) => Strength.Inherited,

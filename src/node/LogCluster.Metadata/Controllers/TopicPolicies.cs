@@ -146,6 +146,15 @@ public static class TopicPolicies
         Contents = "dead letters that have the same key",
     };
 
+    private static readonly TopicRules ShareDeadLetters = new(
+        TopicKind.ShareDeadLetters,
+        "automatic dead-letter topic",
+        "dead letters that have the same key"
+    )
+    {
+        RequiredSettings = [("cleanup.policy", "delete")],
+    };
+
     /// <summary>The partition enforces this restriction and <see cref="HiddenTrim"/> itself, under its lock.</summary>
     private static readonly Restriction OutOfService = new(Produce, NotLeaderOrFollower, "{topic} is not in service.");
 
@@ -187,6 +196,7 @@ public static class TopicPolicies
             TopicKind.RocketMqDelay => RocketMqDelay,
             TopicKind.RocketMqRetry => RocketMqRetry,
             TopicKind.RocketMqDeadLetters => RocketMqDeadLetters,
+            TopicKind.ShareDeadLetters => ShareDeadLetters,
             _ => throw new ArgumentOutOfRangeException(nameof(kind)),
         };
 

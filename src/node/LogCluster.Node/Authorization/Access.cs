@@ -180,7 +180,8 @@ public readonly struct Access
         return null;
     }
 
-    private AccessDecision Decide(AclOperation operation, Resource resource)
+    /// <summary>Decides an operation without auditing it. Requires an authorizer.</summary>
+    public AccessDecision Decide(AclOperation operation, Resource resource)
     {
         var decision = Policy.Decide(Acls, _caller, operation, resource);
         // The name spares most resources a lookup.
@@ -191,6 +192,8 @@ public readonly struct Access
             && _authorizer.Image?.RoleOf(resource.Name) is { Owner: { } owner } role
         )
             return RocketMqTopics.Decide(operation, owner, owner.Type == ResourceType.Group ? role.Sources : [], decision, Decide);
+        if (resource.Type == ResourceType.Topic && ShareDeadLetterTopics.SourceOf(resource.Name) is { } source)
+            return ShareDeadLetterTopics.Decide(operation, source, decision, Decide(operation, Resource.Topic(source)));
         if (decision.IsAllowed && suggested.IsOfQueue() && IsQueueStorage(resource))
             return FindDenialOfQueue(operation, resource) ?? decision;
         return

@@ -48,6 +48,9 @@ public sealed class ManagedTopic
     public static ManagedTopic RocketMqRetryOrDeadLetter(string name, IEnumerable<string> sources, int messageBytesMax) =>
         new(name, messageBytesMax, RocketMqMarker, (RocketMqTopics.SourcesKey, string.Join(',', sources)));
 
+    /// <summary>Describes the automatic dead-letter topic of a share group, which has no markers.</summary>
+    public static ManagedTopic ShareDeadLetters(string name, int messageBytesMax) => new(name, messageBytesMax);
+
     private static (string Key, string Value)[] RoutingTo(string target) =>
         [(TopicKinds.ExchangeTypeKey, "fanout"), (ExchangeSettings.BindingsKey, target)];
 }

@@ -79,7 +79,7 @@ public sealed class GroupSampler(
             .Distinct(StringComparer.Ordinal)
             .ToDictionary(
                 topic => topic,
-                topic => Retention.Of(new TopicConfigs(config.Current, image.ConfigsOf(ConfigResource.Topic(topic))).Text),
+                topic => RetentionOf(new(config.Current, image.ConfigsOf(ConfigResource.Topic(topic)))),
                 StringComparer.Ordinal
             );
         var wallClockMs = time.WallClockMs();
@@ -159,6 +159,8 @@ public sealed class GroupSampler(
     public void KeepOnly(IEnumerable<string> groupIds) => _resets.KeepOnly(groupIds);
 
     public void ForgetUnused() => (_former, _recent) = (_recent, new());
+
+    private static Retention RetentionOf(TopicConfigs topic) => Retention.Of(topic.Text) with { IsDefault = topic.HasDefaultRetention };
 
     private static LogPosition? PositionOf(PartitionSample partition) =>
         partition.Lag.FirstUnreadOffset is { } offset ? new(partition.Id, offset) : null;
@@ -250,7 +252,7 @@ public sealed class GroupSampler(
                 {
                     WaitingCount = state is null ? null : state.Notes?.Waiting ?? 0,
                     UnreadableEndOffset = log?.UnreadableEnd ?? 0,
-                    Retention = retentions.GetValueOrDefault(id.Topic, Retention.Forever),
+                    Retention = retentions.GetValueOrDefault(id.Topic, Retention.Forever).For(isQueue: States is not null),
                 };
             }
         }

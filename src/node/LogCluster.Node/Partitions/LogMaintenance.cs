@@ -156,7 +156,7 @@ public sealed partial class LogMaintenance : IDisposable
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_byPartition.TryGetValue(partition, out var maintenance))
-            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _clock, _retentionRounds, monotonicMs);
+            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _partitions, _clock, _retentionRounds, monotonicMs);
         _queue.Remove(maintenance);
         Enqueue(maintenance, monotonicMs);
     }
@@ -223,7 +223,7 @@ public sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.DeleteOldSegments(_clock.RetentionMs, isShortOfSpace: true);
+                    partition.DeleteOldSegments(_clock.RetentionMs, isShortOfSpace: true, _partitions.FindExpiryEndOffset(partition) ?? 0);
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
             _removals.Report(partition);

@@ -9,7 +9,13 @@ namespace LogCluster.Node.Partitions;
 /// Schedules and runs the maintenance of one partition's log: time-based flushes, retention, file deletion and producer expiry. Belongs to
 /// the maintenance loop.
 /// </summary>
-internal sealed class PartitionMaintenance(Partition partition, ClusterClock clock, RetentionRounds retentionRounds, long monotonicMs)
+internal sealed class PartitionMaintenance(
+    Partition partition,
+    PartitionTable table,
+    ClusterClock clock,
+    RetentionRounds retentionRounds,
+    long monotonicMs
+)
 {
     /// <summary>The minimum interval between time-based flushes.</summary>
     private const long FlushIntervalMs = 1_000;
@@ -18,8 +24,8 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
     private const long UnlinkIntervalMs = 5_000;
 
     /// <summary>
-    /// The interval between retention checks while the clock is untrusted. These checks enforce only size limits and explicit record
-    /// deletions.
+    /// The interval between retention checks while the clock is untrusted, or the holds of queues are unknown. These checks enforce only
+    /// size limits and explicit record deletions.
     /// </summary>
     private const long SuspendedIntervalMs = 1_000;
 
@@ -55,8 +61,9 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
         var isSuspended = retentionMs == 0;
         if (due.RetentionMs <= wallClockMs && _retentionFromMs <= monotonicMs)
         {
-            _retentionFromMs = isSuspended ? monotonicMs + SuspendedIntervalMs : retentionRounds.AtOrAfter(monotonicMs + 1);
-            deleted = partition.DeleteOldSegments(retentionMs);
+            var expiryEndOffset = isSuspended ? null : table.FindExpiryEndOffset(partition);
+            _retentionFromMs = expiryEndOffset is null ? monotonicMs + SuspendedIntervalMs : retentionRounds.AtOrAfter(monotonicMs + 1);
+            deleted = partition.DeleteOldSegments(retentionMs, expiryEndOffset: expiryEndOffset ?? 0);
             if (clock.IsTrusted && clock.Trusts(retentionMs))
                 log.Retention.AppendTimes.CorrectFuture(retentionMs);
         }

@@ -58,6 +58,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     public DeletedLogs Deleted { get; } = new();
 
+    public ExtensionPoint<IRetentionHolds> RetentionHolds { get; } = new();
+
     public DurableTopics Durable { get; } = new();
 
     /// <summary>
@@ -97,6 +99,12 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     public IReadOnlyList<Partition> All => _sorted.Value ??= [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
 
     public int Count => _byName.Count;
+
+    /// <summary>Returns the offset below which a partition's records may expire by time; null until that is known in a moment.</summary>
+    public long? FindExpiryEndOffset(Partition partition) =>
+        partition is { Settings.HasDefaultRetention: true, Log.Config.DeletesByRetention: true }
+            ? RetentionHolds.Current?.FindReleasedOffset(partition)
+            : long.MaxValue;
 
     public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
 

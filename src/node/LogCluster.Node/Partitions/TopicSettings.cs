@@ -85,6 +85,7 @@ public static class TopicSettings
         {
             Rule = ruleOf(named, topic, image.Owners),
             IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image) && BackupKeys.Selects(named.Name, node),
+            HasDefaultRetention = system is null && topic.HasDefaultRetention,
             IsHidden = image.IsHidden(named.Name),
             IsFenced = image.IsFenced(named.Name),
             Standby = isCopy ? ModeOfCopy(named.Name, image) : StandbyMode.None,

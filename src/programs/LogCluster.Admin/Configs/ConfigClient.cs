@@ -10,6 +10,9 @@ public sealed class ConfigClient(Cluster cluster)
     /// <summary>How many topics one DescribeConfigs request asks for.</summary>
     private const int TopicsPerRequest = 500;
 
+    private const sbyte TopicSource = 1;
+    private const sbyte DefaultSource = 5;
+
     public async Task ApplyAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
     {
         var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.Quorum.ConnectAsync();
@@ -54,13 +57,21 @@ public sealed class ConfigClient(Cluster cluster)
     public Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
         IEnumerable<string> topics,
         params string[] keys
-    ) => ReadTopicsAsync(topics, keys, withInherited: true);
+    ) => ReadTopicsAsync(topics, keys, hasSource: _ => true);
 
     /// <summary>Reads those of the given settings that are set on the topics themselves.</summary>
     public Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicOverridesAsync(
         IEnumerable<string> topics,
         params string[] keys
-    ) => ReadTopicsAsync(topics, keys, withInherited: false);
+    ) => ReadTopicsAsync(topics, keys, hasSource: source => source == TopicSource);
+
+    /// <summary>Returns the <c>retention.ms</c> of the topics for which neither the topic, the cluster nor the node sets it.</summary>
+    internal async Task<Dictionary<string, long>> ReadDefaultRetentionsAsync(IEnumerable<string> topics) =>
+        (await ReadTopicsAsync(topics, ["retention.ms"], hasSource: source => source == DefaultSource)).ToDictionary(
+            setting => setting.Topic,
+            setting => long.Parse(setting.Value, CultureInfo.InvariantCulture),
+            StringComparer.Ordinal
+        );
 
     /// <summary>Classifies topics by the rules of the nodes. It omits ordinary topics, and those whose settings cannot be read.</summary>
     public async Task<List<ClassifiedTopic>> ClassifyAsync(IEnumerable<string> topics) =>
@@ -69,10 +80,9 @@ public sealed class ConfigClient(Cluster cluster)
     private async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
         IEnumerable<string> topics,
         string[] keys,
-        bool withInherited
+        Func<sbyte, bool> hasSource
     )
     {
-        const sbyte TopicSource = 1;
         var values = new List<(string Topic, string Key, string Value)>();
         foreach (var some in topics.Chunk(TopicsPerRequest))
         {
@@ -81,7 +91,7 @@ public sealed class ConfigClient(Cluster cluster)
             foreach (var result in response.Body.Results)
                 values.AddRange(
                     result
-                        .Configs.Where(config => config.Value is not null && (withInherited || config.ConfigSource == TopicSource))
+                        .Configs.Where(config => config.Value is not null && hasSource(config.ConfigSource))
                         .Select(config => (result.ResourceName, config.Name, config.Value!))
                 );
         }

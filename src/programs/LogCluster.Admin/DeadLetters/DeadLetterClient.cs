@@ -51,19 +51,29 @@ public sealed partial class DeadLetterClient(AdminClient admin)
             yield return (letter, ledger.Covers(letter));
     }
 
-    /// <summary>Counts the dead letters that have not been redriven. The count is incomplete if reading stops at <c>bytesMax</c>.</summary>
-    public async Task<(long Count, bool IsComplete)> CountWaitingAsync(string topic, long bytesMax)
+    /// <summary>
+    /// Counts the dead letters that have not been redriven. The count is a lower bound if the topic has more than <c>bytesMax</c>, or the
+    /// caller may not read it.
+    /// </summary>
+    public async Task<(long Count, bool IsComplete)> CountWaitingAsync(TopicInfo topic, long bytesMax)
     {
         var (count, bytes) = (0L, 0L);
-        await foreach (var (letter, isRedriven) in ReadAsync(new(topic, new()), CancellationToken.None))
+        try
         {
-            count += isRedriven ? 0 : 1;
-            bytes += letter.Record.SizeBytes + ReadThrottle.RecordOverheadBytes;
-            if (bytes > bytesMax)
-                return (count, false);
-        }
+            await foreach (var (letter, isRedriven) in ReadAsync(new(topic.Name, new()), CancellationToken.None))
+            {
+                count += isRedriven ? 0 : 1;
+                bytes += letter.Record.SizeBytes + ReadThrottle.RecordOverheadBytes;
+                if (bytes > bytesMax)
+                    return (Math.Max(count, await CountUnreachedAsync(topic)), false);
+            }
 
-        return (count, true);
+            return (count, true);
+        }
+        catch (AdminException e) when (e.Error.IsDenial())
+        {
+            return (await CountUnreachedAsync(topic), false);
+        }
     }
 
     /// <summary>Counts dead letters by origin, group and reason, in descending order of count.</summary>
@@ -112,6 +122,17 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         }
 
         return [.. letters.Select(letter => Restore(letter, originals.GetValueOrDefault((letter.Topic, letter.Partition, letter.Offset))))];
+    }
+
+    /// <summary>Counts the offsets that no redrive has reached, without reading a record.</summary>
+    private async Task<long> CountUnreachedAsync(TopicInfo topic)
+    {
+        var ledger = await RedriveLedger.ReadForDisplayAsync(admin, topic.Name);
+        var starts = await admin.Offsets.FindKnownAsync(topic.Places, OffsetClient.Earliest);
+        var ends = await admin.Offsets.FindKnownAsync(topic.Places, OffsetClient.Latest);
+        return ends.Sum(end =>
+            Math.Max(0, end.Value.Offset - Math.Max(starts.GetValueOrDefault(end.Key, end.Value).Offset, ledger.EndOffsetOf(end.Key)))
+        );
     }
 
     /// <summary>

@@ -31,6 +31,9 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
 
     public bool Covers(DeadLetter letter) => runs.GetValueOrDefault(letter.Record.Partition, []).Exists(run => run.Covers(letter));
 
+    /// <summary>Returns the offset from which no dead letter of a partition has been redriven.</summary>
+    public long EndOffsetOf(TopicPartition partition) => runs.GetValueOrDefault(partition, []).Max(run => (long?)run.SentEnd) ?? 0;
+
     /// <summary>Removes the tracked offset ranges below a partition's log start offset.</summary>
     public void ForgetBelow(TopicPartition partition, long logStartOffset) =>
         runs[partition] = [

@@ -81,6 +81,10 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             setting => (setting.Topic, setting.Key),
             setting => setting.Value
         );
+        var queued = lags.Where(group => group.Description.IsQueue)
+            .SelectMany(group => group.Partitions)
+            .Select(lag => lag.Partition.Topic);
+        var defaults = await admin.Configs.ReadDefaultRetentionsAsync(queued.Intersect(topics.Keys, StringComparer.Ordinal));
         var timestamps = await admin.Lag.FetchFirstUnreadAsync(known.SelectMany(same => same), stableEnds, cancellation).IfAllowedAsync();
         var wallClockMs = _wallClockAtZeroMs + admin.Cluster.Time.MonotonicMs();
         return lags.ConvertAll(group =>
@@ -92,6 +96,10 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
 
         PartitionSample SampleOf(PartitionLag lag, QueueState? queue)
         {
+            var retention = Retention.Of(key => settings.GetValueOrDefault((lag.Partition.Topic, key))) with
+            {
+                IsDefault = defaults.ContainsKey(lag.Partition.Topic),
+            };
             var sample = new PartitionSample(
                 lag,
                 starts.GetValueOrDefault(lag.Partition).Offset,
@@ -99,7 +107,8 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             )
             {
                 WaitingCount = queue is null ? null : queue.Waiting ?? 0,
-                Retention = Retention.Of(key => settings.GetValueOrDefault((lag.Partition.Topic, key))),
+                // Kafka reports no waiting records, and its retention does not wait.
+                Retention = retention.For(isQueue: queue?.Waiting is not null),
             };
             return timestamps is null
                 ? sample

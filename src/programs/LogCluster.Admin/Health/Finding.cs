@@ -28,6 +28,7 @@ public abstract record Finding
                 or DeadLettersOrphaned
                 or DeadLettersParked
                 or DeadLettersWaiting
+                or RetentionHeld
                 or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
@@ -319,9 +320,12 @@ public abstract record Finding
     /// <param name="Count">The half messages that are undecided after at least one check-back.</param>
     public sealed record HalfMessagesUndecided(string Exchange, long Count) : Finding;
 
-    /// <summary>The dead-letter topic of a RocketMQ group contains messages that have not been redriven.</summary>
-    /// <param name="IsComplete">False if the count covers only the start of the topic.</param>
+    /// <summary>The automatic dead-letter topic of a share group or RocketMQ group has messages that await a redrive.</summary>
+    /// <param name="IsComplete">False if the count is a lower bound.</param>
     public sealed record DeadLettersWaiting(string Topic, long Count, bool IsComplete) : Finding;
+
+    /// <summary>A group has unprocessed messages beyond the default retention time of a topic, whose retention waits for them.</summary>
+    public sealed record RetentionHeld(DiagnosedGroup Group, string Topic, double AgeSeconds) : Finding;
 
     public sealed record NoObstacle : Finding;
 

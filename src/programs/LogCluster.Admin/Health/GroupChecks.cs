@@ -65,7 +65,8 @@ internal static class GroupChecks
         problems.AddRange(WarningsOf(diagnosed, inactive));
         var declared = await TryListQueuesAsync(admin);
         problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
-        problems.AddRange(await RocketMqChecks.RunAsync(admin));
+        problems.AddRange(await DeadLetterChecks.RunAsync(admin));
+        problems.AddRange(await RetentionChecks.RunAsync(admin, diagnosed));
         // AMQP consumers are not group members.
         var consumed = declared.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group).ToHashSet(StringComparer.Ordinal);
         problems.AddRange(

@@ -75,6 +75,7 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
 
     private bool IsNamedAfter(string origin) =>
         deadLetterTopic == $"dlq.{origin}"
+        || ShareDeadLetterTopics.SourceOf(deadLetterTopic) == origin
         || (RocketMqTopics.IsRetry(origin) && deadLetterTopic == RocketMqTopics.DeadLettersOf(RocketMqTopics.GroupOf(origin)!))
         || (
             deadLetterTopic.StartsWith(origin, StringComparison.Ordinal)

@@ -69,7 +69,8 @@ public sealed class AclClient(Cluster cluster)
     /// </summary>
     public async Task<AccessCheck> CheckAsync(Caller caller, AclOperation operation, Resource resource)
     {
-        var acls = await ListAsync(OwnerOf(resource) is null ? new(resource.Type, resource.Name, PatternType.Match) : new AclFilter());
+        var inherits = OwnerOf(resource) is not null || ShareDeadLetterTopics.SourceOf(resource.Name) is not null;
+        var acls = await ListAsync(inherits ? new AclFilter() : new(resource.Type, resource.Name, PatternType.Match));
         var known = await FindPolicyAsync();
         var policy = known ?? new AccessPolicy(new HashSet<Principal>(), AllowsWithoutAcl: false);
         if (
@@ -94,6 +95,8 @@ public sealed class AclClient(Cluster cluster)
         AccessDecision Decide(Caller user, AclOperation wanted, Resource target)
         {
             var own = policy.Decide(set, user, wanted, target);
+            if (target.Type == ResourceType.Topic && ShareDeadLetterTopics.SourceOf(target.Name) is { } source)
+                return ShareDeadLetterTopics.Decide(wanted, source, own, Decide(user, wanted, Resource.Topic(source)));
             return OwnerOf(target) is { } owner
                 ? RocketMqTopics.Decide(wanted, owner, SourcesOf(target), own, (next, other) => Decide(user, next, other))
                 : own;

@@ -35,22 +35,22 @@ internal static class DeadLetterApi
                 rows.Add(
                     topic.CountOffline(silent) > 0
                         ? new(topic.Name, 0, IsComplete: false)
-                        : await WaitingInAsync(admin, topic.Name, OverviewBytesMax / topics.Count)
+                        : await WaitingInAsync(admin, topic, OverviewBytesMax / topics.Count)
                 );
             return rows.Where(row => row.Count > 0 || !row.IsComplete).OrderByDescending(row => row.Count).ToArray();
         });
 
-    private static async Task<WaitingLetters> WaitingInAsync(AdminClient admin, string topic, long bytesMax)
+    private static async Task<WaitingLetters> WaitingInAsync(AdminClient admin, TopicInfo topic, long bytesMax)
     {
         try
         {
             var (count, isComplete) = await new DeadLetterClient(admin).CountWaitingAsync(topic, bytesMax);
-            return new(topic, count, isComplete);
+            return new(topic.Name, count, isComplete);
         }
         catch (AdminException)
         {
             // One topic that the user may not read must not hide the others. Its own page says what is wrong.
-            return new(topic, 0, IsComplete: false);
+            return new(topic.Name, 0, IsComplete: false);
         }
     }
 

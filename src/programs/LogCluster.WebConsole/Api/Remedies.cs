@@ -55,6 +55,7 @@ internal static class Remedies
                 work.IsTopic ? new(RemedyKind.TakeOver, work.Name) : new(RemedyKind.TakeOver, Name: work.Name),
                 Show(work),
             ],
+            Finding.RetentionHeld f => [new(RemedyKind.ShowGroup, Name: f.Group.Description.Group), Configure(f.Topic, "retention.ms")],
             Finding.HalfMessagesUndecided f => [new(RemedyKind.ShowExchange, f.Exchange)],
             Finding.CronsOwnerless f => [new(RemedyKind.ShowExchange, f.Exchange)],
             _ => [],
