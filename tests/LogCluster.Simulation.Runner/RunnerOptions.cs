@@ -8,7 +8,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, rocketmq, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, share-defaults, exchanges, amqp, amqp-selectors, rocketmq, "
         + "amqp-limits, amqp-defaults, amqp-transactions, positions, transactions, durability, outages, clocks, damage, clones, "
         + "cluster, reassignments, unreplicated, expansion, network, journal, power, gateway, tiering, backup, standby or quorum";
 
@@ -25,6 +25,7 @@ internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int First
         ("power", 20),
         ("consumers", 20),
         ("queues", 20),
+        ("share-defaults", 20),
         ("exchanges", 20),
         ("amqp", 20),
         ("amqp-selectors", 40),

@@ -71,6 +71,17 @@ public static class InjectedQueueBugs
         public override bool Routes(QueueSettings settings, DeathReason reason) => settings.RoutesDeadLetters;
     }
 
+    // The scenario share-defaults injects these.
+    internal sealed class DiscardsRejected : QueueRules
+    {
+        public override bool Ships(QueueSettings settings, DeathReason reason) => reason != DeathReason.Rejected && settings.Ships(reason);
+    }
+
+    internal sealed class ReleasesUnprocessed : QueueRules
+    {
+        public override long ReleasedOffset(long startOffset) => long.MaxValue;
+    }
+
     private sealed class AnybodyMayAcknowledge : QueueRules
     {
         public override bool MayAcknowledge(string holder, string member) => true;

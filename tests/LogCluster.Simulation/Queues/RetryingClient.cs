@@ -14,6 +14,9 @@ internal abstract class RetryingClient(ClusterWorkload workload, string name) : 
 
     protected SimulatedWorld World => Shared.World;
 
+    /// <summary>How far the timestamps of produced records lie in the past.</summary>
+    protected virtual long RecordAgeMs => 0;
+
     protected List<TopicIdPartition> PartitionsOf(string topic) =>
         [
             .. Cluster
@@ -74,7 +77,7 @@ internal abstract class RetryingClient(ClusterWorkload workload, string name) : 
                 new()
                 {
                     TopicId = id.TopicId,
-                    PartitionData = [new() { Index = id.Partition, Records = TextRecord.Write(batch, NowMs, records) }],
+                    PartitionData = [new() { Index = id.Partition, Records = TextRecord.Write(batch, NowMs - RecordAgeMs, records) }],
                 },
             ],
         };

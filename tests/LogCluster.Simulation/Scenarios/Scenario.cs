@@ -32,6 +32,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("positions", PositionScenario.Run, [.. PositionScenario.Bugs]),
         new("consumers", ConsumerScenario.Run, [.. InjectedMemberBugs.Names]),
         new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
+        new("share-defaults", ShareDefaultsScenario.Run, [.. ShareDefaultsScenario.Bugs]),
         new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Bugs]),
         new("rocketmq", RocketMqScenario.Run, [.. RocketMqScenario.Bugs]),
