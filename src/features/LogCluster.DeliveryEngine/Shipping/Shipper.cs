@@ -20,7 +20,7 @@ namespace LogCluster.DeliveryEngine.Shipping;
 /// the target misses a sequence    numbers it again under a new producer id: the target has lost earlier batches, so it lacks this one
 /// of anything else                repeats it unchanged, because an earlier attempt may have succeeded
 /// </code>
-/// The guarantee holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
+/// The target must remember the producer, so it suspends producer expiry during an outage. A clean stop also completes the shipment.
 /// Calls must not overlap.
 /// </summary>
 public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)

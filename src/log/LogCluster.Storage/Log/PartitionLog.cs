@@ -378,10 +378,11 @@ public sealed class PartitionLog : IDisposable
     internal void ClearCompactedOffset() => _local.CompactedOffset = null;
 
     /// <summary>Removes producers that were idle for producer.id.expiration.ms; returns how many.</summary>
-    public int RemoveExpiredProducers(long wallClockMs)
+    /// <param name="retainedUpToMs">Retains the producers whose last append was at or before this time.</param>
+    public int RemoveExpiredProducers(long wallClockMs, long retainedUpToMs = long.MinValue)
     {
         lock (_local.Sync)
-            return _local.Producers.RemoveExpired(wallClockMs, Config.ProducerIdExpirationMs);
+            return _local.Producers.RemoveExpired(wallClockMs, Config.ProducerIdExpirationMs, retainedUpToMs);
     }
 
     /// <summary>Returns the log's next maintenance deadlines. A failed or closed log has none.</summary>

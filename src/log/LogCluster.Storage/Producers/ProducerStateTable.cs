@@ -123,9 +123,11 @@ internal sealed class ProducerStateTable
     public bool RemoveTransactionsEndedBelow(long offset) => _transactions?.RemoveEndedBelow(offset) == true;
 
     /// <summary>Removes producers that were idle for <c>producer.id.expiration.ms</c> and have no open transaction.</summary>
-    public int RemoveExpired(long wallClockMs, int expirationMs)
+    public int RemoveExpired(long wallClockMs, int expirationMs, long retainedUpToMs)
     {
-        var expired = _producers is null ? [] : _producers.Values.Where(state => state.IsExpired(wallClockMs, expirationMs)).ToList();
+        var expired = _producers is null
+            ? []
+            : _producers.Values.Where(state => state.LastSeenMs > retainedUpToMs && state.IsExpired(wallClockMs, expirationMs)).ToList();
         foreach (var state in expired)
             _producers!.Remove(state.ProducerId);
         return expired.Count;

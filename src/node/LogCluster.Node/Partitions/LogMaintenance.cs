@@ -28,6 +28,7 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly ChangedPartitions _changed;
     private readonly LogDirectorySet _directories;
     private readonly RemovalReports _removals;
+    private readonly OutageWatch _outages;
     private readonly TimeProvider _time;
     private readonly ClusterClock _clock;
     private readonly NodeFailures _failures;
@@ -54,6 +55,7 @@ public sealed partial class LogMaintenance : IDisposable
         ChangedPartitions changed,
         LogDirectorySet directories,
         RemovalReports removals,
+        OutageWatch outages,
         NodeConfig config,
         NodeRuntime runtime
     )
@@ -61,6 +63,7 @@ public sealed partial class LogMaintenance : IDisposable
         _partitions = partitions;
         _changed = changed;
         _removals = removals;
+        _outages = outages;
         _directories = directories;
         _time = runtime.Time;
         _clock = runtime.Clock;
@@ -109,6 +112,7 @@ public sealed partial class LogMaintenance : IDisposable
                 // Accepting the time after a long downtime must not end the grace period of producers.
                 if (trustedClock.TakeStep())
                     RescheduleAll(monotonicMs, checksProducers: false);
+                _outages.Observe(monotonicMs, _clock.DeliveryMs);
                 foreach (var partition in _changed.Drain())
                     Schedule(partition, monotonicMs);
                 while (!TryCatchUp())
@@ -156,7 +160,14 @@ public sealed partial class LogMaintenance : IDisposable
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_byPartition.TryGetValue(partition, out var maintenance))
-            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _partitions, _clock, _retentionRounds, monotonicMs);
+            _byPartition[partition] = maintenance = new PartitionMaintenance(
+                partition,
+                _partitions,
+                _clock,
+                _outages,
+                _retentionRounds,
+                monotonicMs
+            );
         _queue.Remove(maintenance);
         Enqueue(maintenance, monotonicMs);
     }

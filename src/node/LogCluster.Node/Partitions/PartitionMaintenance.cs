@@ -13,6 +13,7 @@ internal sealed class PartitionMaintenance(
     Partition partition,
     PartitionTable table,
     ClusterClock clock,
+    OutageWatch outages,
     RetentionRounds retentionRounds,
     long monotonicMs
 )
@@ -75,7 +76,8 @@ internal sealed class PartitionMaintenance(
         if (!isSuspended && due.HasProducers && _producersFromMs <= monotonicMs)
         {
             _producersFromMs = monotonicMs + ProducersIntervalMs;
-            log.RemoveExpiredProducers(retentionMs);
+            var graceMs = Math.Min(ProducersGraceMs, log.Config.ProducerIdExpirationMs);
+            log.RemoveExpiredProducers(retentionMs, outages.RetainedUpToMs(monotonicMs, graceMs));
         }
 
         dueMs = Next(log.NextMaintenance(monotonicMs), monotonicMs, wallClockMs);

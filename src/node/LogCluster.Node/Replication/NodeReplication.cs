@@ -117,6 +117,9 @@ public sealed class NodeReplication : IDisposable
     /// <summary>Lets partition leaders check whether this broker is in contact with the controller.</summary>
     public void UseGate(FencingGate gate) => _brokers.Gate = gate;
 
+    /// <inheritdoc cref="FencingGate.IsInDoubt"/>
+    public bool IsInDoubt => _brokers.IsInDoubt;
+
     /// <summary>Begins a controlled shutdown: waits briefly until the followers have all records acknowledged with acks=1.</summary>
     public Task PrepareHandoverAsync(IEnumerable<Partition> partitions)
     {

@@ -23,7 +23,16 @@ internal sealed class NodeMaintenance : IDisposable
             node.Meter,
             node.Config.MetricsTopicsMax
         );
-        _maintenance = new LogMaintenance(node.Partitions, changed, node.Partitions.Directories, removals, node.Config, node.Runtime);
+        var outages = new OutageWatch(() => node.Replication.IsInDoubt ? null : node.Replication.Image, node.Live);
+        _maintenance = new LogMaintenance(
+            node.Partitions,
+            changed,
+            node.Partitions.Directories,
+            removals,
+            outages,
+            node.Config,
+            node.Runtime
+        );
         _cleaner = new LogCleaner(node.Partitions, node.Live, node.Runtime);
         _scrubber = new LogScrubber(node.Partitions, node.Live, node.Runtime);
         metrics?.Observe(_cleaner);
