@@ -45,6 +45,10 @@ public static class QueueHeaders
     public const string CronAuthor = "x-cron-author";
 
     public const string MessageId = "x-message-id";
+
+    /// <summary>The id of a delayed AMQP message that instructions can refer to, but that is not deduplicated.</summary>
+    public const string RepeatableId = "amqp.id";
+
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";
 

@@ -67,8 +67,27 @@ public sealed class UnroutableDeadLetterTests
         }
     }
 
+    [Theory]
+    [InlineData("jobs", false)]
+    [InlineData("jobs", true)]
+    [InlineData("", true)]
+    public void The_dead_letters_of_a_temporary_queue_wait_and_are_parked_too(string name, bool isExclusive)
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            Table arguments = new() { ["x-dead-letter-exchange"] = "failed", ["x-max-length"] = 0 };
+            name = await channel.DeclareAsync(name, arguments, isExclusive, autoDelete: !isExclusive);
+            await channel.FillAsync(name, Enumerable.Range(0, 1_200).Select(number => $"{number}"));
+            await broker.Delay(Moment);
+            await BindTargetAsync(channel);
+            await broker.Delay(Moment);
+            Assert.Equal((1_000, 200), (await channel.CountAsync("target"), await channel.CountAsync($"{name}.no-route.DLQ")));
+        });
+    }
+
     [Fact]
-    public void An_auto_delete_queue_drops_them_so_that_it_can_be_deleted()
+    public void An_auto_delete_queue_parks_them_before_it_is_deleted()
     {
         using var broker = AmqpNodes.One();
         broker.RunAmqp(async channel =>
@@ -77,8 +96,10 @@ public sealed class UnroutableDeadLetterTests
             var worker = await broker.OpenAmqpAsync();
             await worker.ConsumeAsync("jobs");
             worker.Reject(await worker.NextAsync(), requeue: false);
-            await worker.CloseAsync();
             await broker.Delay(Moment);
+            await worker.CloseAsync();
+            await broker.Delay(2 * Moment);
+            Assert.Equal(["a"], await channel.DrainAsync(Parking));
             Assert.Equal(404, await channel.CountAsync("jobs").RefusalAsync());
         });
     }

@@ -341,7 +341,9 @@ internal sealed class Dispatcher
         IdentityOf(message) is { } identity && _seen.Find(identity) is { } seen ? Sighting.Decode(seen) : null;
 
     private StoreKey? IdentityOf(ExchangeMessage message) =>
-        Settings.DeduplicationWindowMs > 0 && message.Id is not null ? MessageIds.KeyOf(_exchange.Instructions.IdentityOf(message)) : null;
+        Settings.DeduplicationWindowMs > 0 && message.Id is not null && message.Find(Settings.IdHeader) is not null
+            ? MessageIds.KeyOf(_exchange.Instructions.IdentityOf(message))
+            : null;
 
     private void ScheduleOrRoute(ExchangeMessage message, long appendedMs)
     {

@@ -89,6 +89,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     /// <summary>Returns the instruction reader from a partition's settings; null unless the topic is an exchange.</summary>
     public static InstructionReader? Of(PartitionSettings settings) => settings.Rule as InstructionReader;
 
+    /// <summary>Returns whether a header distinguishes a retry from a duplicate of the first attempt.</summary>
+    public static bool CountsAttempts(string header) => AttemptHeaders.Contains(header);
+
     public RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed)
     {
         signed = null;
@@ -105,6 +108,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
                 fault = "it serves RocketMQ clients, and accepts only the commit or cancellation of a half message, outside a transaction";
             if (fault is null && writer.MayRollBack && message.Headers.Exists(HasFractionalDelay))
                 fault = $"a fraction in header {QueueHeaders.DelayMs} requires a finalized upgrade, so run logctl cluster finalize";
+            if (fault is null && writer.MayRollBack && settings.IsOfQueue && ActionOf(message) == ExchangeAction.Prepare)
+                fault = "a half message for AMQP clients requires a finalized upgrade, so run logctl cluster finalize";
             hasCron |= message.Cron is not null;
             if (fault is not null)
                 return new(index, $"Exchange {exchange} rejects record {index}: {fault}.");
@@ -160,7 +165,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     {
         if (message.Headers.Count > HeadersMax || message.Headers.Exists(header => header.Name.Length > TextLengthMax))
             throw new FormatException($"it has more than {HeadersMax} headers, or one with a name above {TextLengthMax} characters");
-        var id = message.Find(settings.IdHeader);
+        var id = message.Find(settings.IdHeader) ?? (settings.IsOfQueue ? message.Find(QueueHeaders.RepeatableId) : null);
         message.Id = id?.Length > 0 ? id : null;
         message.Cron = null;
         message.DueMs = After(appendedMs, message.IsRelayed() ? 0 : settings.DelayMs);

@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Routing;
@@ -8,6 +9,7 @@ using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.QueueService.Transactions;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -219,7 +221,10 @@ internal sealed class ChannelPublisher
         {
             foreach (var key in _keys)
                 _session.Permissions.RequireKey(PermissionKind.Write, exchange, key);
-            RouteThrough(exchange, _keys, request.Message.Properties, routed);
+            if (FindInstructedQueue(exchange, request.Message.Properties) is { } delayQueue)
+                routed.Queues.Add(delayQueue);
+            else
+                RouteThrough(exchange, _keys, request.Message.Properties, routed);
             return routed;
         }
 
@@ -234,6 +239,21 @@ internal sealed class ChannelPublisher
         if (routed.Replies is not null)
             _session.RequireVirtualHost();
         return routed;
+    }
+
+    /// <summary>Returns the exchange's delay queue if a message has <see cref="DelayInstructions"/>; otherwise null.</summary>
+    private AmqpQueue? FindInstructedQueue(AmqpExchange exchange, MessageProperties properties)
+    {
+        if (exchange.DelayQueue is null || _session.Topology.DelayQueueOf(exchange) is not { HasEnvelopes: false } delayQueue)
+            return null;
+        if (DelayInstructions.ActionOf(properties) is not { } action)
+            return DelayInstructions.Deduplicates(delayQueue) && !DelayInstructions.IdOf(properties).IsEmpty ? delayQueue : null;
+        if (Node.Image.FindObstacle(ReleaseLevel.V013) is { } obstacle)
+            throw AmqpException.Precondition($"the header x-action is not available, because {obstacle}");
+        var id = Encoding.UTF8.GetString(DelayInstructions.IdOf(properties).Span);
+        if (action == "cancel")
+            Node.Services.Authorizer.Audit.Cancelled(_session.Client.Sender, delayQueue.Record.DelayTopic, [id]);
+        return delayQueue;
     }
 
     /// <summary>
@@ -273,7 +293,7 @@ internal sealed class ChannelPublisher
         if (routed.Queues is [])
             return;
         var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
-        routed.Message = DeliveryDelays.Wrap(routed.Message, instructions, routed.Queues, delayQueue);
+        routed.Message = DeliveryDelays.Wrap(routed.Message, instructions, routed.Queues, delayQueue, Node.Clock.DeliveryMs);
         Node.Services.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
         routed.DelayedTargets = [.. routed.Queues];
         routed.Queues.Clear();

@@ -196,6 +196,10 @@ internal readonly struct ExchangeOperations(ClientSession session)
         current.RequireSame("auto_delete", request.AutoDelete, current.Record.IsAutoDelete);
         current.RequireSame("internal", request.Internal, current.Record.IsInternal);
         current.RequireSame(AmqpExchange.AlternateArgument, request.Arguments);
+        if (current.DelayQueue is null)
+            return;
+        current.RequireSame(DelayInstructions.DeduplicationArgument, request.Arguments);
+        current.RequireSame(DelayInstructions.CheckQueueArgument, request.Arguments);
     }
 
     private (string Type, FieldTable Arguments) Foresee(
@@ -224,8 +228,19 @@ internal readonly struct ExchangeOperations(ClientSession session)
             );
         }
 
-        if (request.Type == DelayedExchanges.Type)
-            _ = PlanDelayQueue(name, mustHash: false);
+        if (request.Type != DelayedExchanges.Type)
+            return;
+        var planned = new FieldTable(PlanDelayQueue(name, request.Arguments, mustHash: false).Arguments);
+        if (
+            planned.Fields.Select(field => field.Name).FirstOrDefault() is { } argument
+            && session.Node.Image.FindObstacle(ReleaseLevel.V013) is { } obstacle
+        )
+            throw AmqpException.Precondition($"the arg '{argument}' for {described} is not available, because {obstacle}");
+        if (planned.Find(DelayInstructions.CheckQueueArgument)?.Text is { } checkQueue)
+        {
+            session.FindExchange(name, AclOperation.Read);
+            session.FindDirectTarget(checkQueue);
+        }
     }
 
     private ExchangeRecord RecordOf(string name, ExchangeRequest request, string owner) =>
@@ -260,7 +275,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
     {
         for (var mustHash = false; ; )
         {
-            var result = await session.ChangeAsync(PlanDelayQueue(exchange.Name, mustHash));
+            var result = await session.ChangeAsync(PlanDelayQueue(exchange.Name, new(exchange.Arguments), mustHash));
             if (result.Refusal == 0)
                 result = await session.ChangeAsync(exchange);
             if (result.NameCollides && !mustHash)
@@ -270,7 +285,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
         }
     }
 
-    private QueueRecord PlanDelayQueue(string exchange, bool mustHash)
+    private QueueRecord PlanDelayQueue(string exchange, FieldTable arguments, bool mustHash)
     {
         var delayed = session.ResourceOf(AmqpTopics.DelayedOf(exchange), mustHash);
         var due = session.ResourceOf(AmqpTopics.DueOf(exchange), mustHash);
@@ -291,6 +306,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             Creator = $"{session.Connection.Caller}",
             DelayedExchange = exchange,
             DelayTopic = delayed.Name,
+            Arguments = DelayInstructions.ArgumentsOf(arguments).Bytes,
         };
     }
 
@@ -300,8 +316,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             null when type == DelayedExchanges.Type =>
                 $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
             null => $"invalid exchange type '{type}'; valid types are {string.Join(", ", Types)}",
-            HashIndex => HashIndex.FaultOf(arguments),
-            _ => null,
+            HashIndex when HashIndex.FaultOf(arguments) is { } fault => fault,
+            _ => type == DelayedExchanges.Type ? DelayInstructions.FaultOf(arguments) : null,
         };
 
     private static string? FaultOf(string? routingType, BindingRequest bind) =>

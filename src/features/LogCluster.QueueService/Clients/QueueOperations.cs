@@ -276,7 +276,7 @@ internal sealed class QueueOperations(ClientSession session)
     {
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
-        var isGenerated = Declarations.IsGenerated(name);
+        var isGenerated = Declarations.IsGenerated(name) && AutoCreatedQueues.ParkedSourceOf(name) is null;
         arguments.Check(described, QueueBehavior.OfNewQueue(Node), Node.Config, hasGroup: !IsInMemory(request));
         if (arguments.FindContradiction() is { } contradiction)
             throw AmqpException.Precondition($"invalid args for {described}: {contradiction.Message}");

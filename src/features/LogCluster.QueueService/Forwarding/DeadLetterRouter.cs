@@ -81,6 +81,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private Queue<long> _denied = new();
     private (WaitReason Reason, object Acls, long Topology, long RetryAtMs) _denial;
     private long _parkAtMs = long.MaxValue;
+    private bool _waitsForRoutes = true;
     private CycleBreaker? _cycles;
     private DeliveryWindow _window = null!;
     private long _keptBytes;
@@ -187,6 +188,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         _window.Dead.HasChanges = true;
         return _finishedCount - finishedCount;
     }
+
+    /// <summary>Parks unroutable letters without waiting for their route, because they delay the deletion of the queue.</summary>
+    public void StopWaitingForRoutes() => (_waitsForRoutes, _parkAtMs) = (false, long.MinValue);
 
     /// <summary>Lets the outboxes use the <see cref="QueueCapacityCheck.FlushReserve"/> for a short time.</summary>
     public void Flush() => Volatile.Write(ref _flushEndMs, Node.MonotonicMs + FlushMs);
@@ -446,7 +450,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         // Whole minutes, because each deadline rereads all waiting letters.
         const long StepMs = TimeSpan.MillisecondsPerMinute;
         letter.ParkAtMs ??= (Node.MonotonicMs + RouteWaitMs) / StepMs * StepMs;
-        if (Node.MonotonicMs >= letter.ParkAtMs || _denied.Count >= UnroutableMax)
+        if (!_waitsForRoutes || Node.MonotonicMs >= letter.ParkAtMs || _denied.Count >= UnroutableMax)
             return false;
         _parkAtMs = Math.Min(_parkAtMs, letter.ParkAtMs.Value);
         return true;

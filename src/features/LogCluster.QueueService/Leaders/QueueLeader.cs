@@ -541,6 +541,8 @@ internal sealed class QueueLeader
     {
         if (_hadConsumers && _consumers.ConsumerCount == 0)
             _lifetime.OnLastConsumerLeft(graceMs);
+        if (_lifetime.IsAbandoned && _hadConsumers && _consumers.ConsumerCount == 0)
+            _router.StopWaitingForRoutes();
         _hadConsumers = _consumers.ConsumerCount > 0;
         var isDue = IsOpen && DeleteAtMs <= _node.MonotonicMs && _store.Drive(window => window.Dead.WaitingCount == 0);
         if ((isDue ? _lifetime.PlanRemoval() : null) is { } removal)

@@ -31,6 +31,9 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
     /// <summary>The monotonic time when <see cref="PlanRemoval"/> should next be called.</summary>
     public long DueMs => Math.Max(_retryAtMs, Math.Min(_autoDeleteAtMs, ExpiresAtMs));
 
+    /// <summary>Whether the last consumer of an auto-delete queue has left.</summary>
+    public bool IsAbandoned => _autoDeleteAtMs != long.MaxValue;
+
     private long ExpiresAtMs => _search is { Result: null } ? long.MaxValue : _usedMs + _expiresMs ?? long.MaxValue;
 
     private AmqpContext Node => services.Node;

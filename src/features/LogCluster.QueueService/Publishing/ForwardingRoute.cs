@@ -27,9 +27,11 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     public string? MissingQueue =>
         options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
 
-    /// <summary>Whether unroutable dead letters are retained. They would prevent the deletion of a temporary queue.</summary>
+    /// <summary>Whether unroutable dead letters are retained. Without a parking queue, they would block an automatic deletion.</summary>
     private bool RetainsUnroutable =>
-        ExchangeName is not null && queue is { IsDelayQueue: false, Record: { Node: < 0, IsAutoDelete: false } };
+        ExchangeName is not null
+        && !queue.IsDelayQueue
+        && (options.ParkingQueue is not null || queue.Record is { Node: < 0, IsAutoDelete: false });
 
     private string? ExchangeName =>
         queue.IsDelayQueue ? queue.Record.Copy?.Exchange ?? queue.Record.DelayedExchange
@@ -42,7 +44,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         if (queue.HasEnvelopes)
         {
-            var (original, body) = DeliveryDelays.ContentOf(message);
+            var (original, body) = DeliveryDelays.ContentOf(message, node.Clock.DeliveryMs);
             return original.WithBody(body.Span, node.Budgets.Bodies);
         }
 
@@ -63,7 +65,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         var work = new RoutingWork(RoutingTable.StepsMax);
         var keys = options.OwnDeadLetterQueue is { } own ? [own] : message.ListKeys();
-        var found = Find(message, keys, work);
+        var found = queue.IsDelayQueue && DelayInstructions.IsCheckBack(message.Properties) ? FindCheckQueue() : Find(message, keys, work);
         if (queue.Record.Copy is { } copy)
         {
             // The original delay queue serves the exchange's other queues.
@@ -129,6 +131,19 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         var circle = options.OwnDeadLetterQueue is null ? DeadLetters.QueuesOfCircle(message) : [];
         targets.RemoveAll(target => circle.Contains(target.Name));
         return new(targets, null);
+    }
+
+    /// <summary>Routes a check-back on behalf of the exchange's creator. Without a check queue, only the check-back is discarded.</summary>
+    private RoutingResult FindCheckQueue()
+    {
+        if (queue.Arguments.Find(DelayInstructions.CheckQueueArgument)?.Text is not { } name || FindQueue(name) is not { } target)
+            return new([], null);
+        if (Payer is not { } creator || topology.FindExchange(queue.VirtualHost, ExchangeName!) is not { } exchange)
+            return new([], null);
+        var access = AmqpAccess.OfOwner(node.Services.Authorizer, queue.Record.Creator, creator.Request);
+        var denial = access.FindDenial(AclOperation.Read, exchange.Protection)
+            ?? access.FindDenial(AclOperation.Write, target.DirectProtection);
+        return denial is null ? new([target], null) : new([], $"{creator.Caller.Principal} {denial}");
     }
 
     private static string CannotCreate(string name) =>

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using LogCluster.Core.Buffers;
@@ -93,6 +94,7 @@ internal static class MessageRecords
             var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
             headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
             headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
+            DelayInstructions.AddHeaders(message, queue, headers);
         }
 
         foreach (var field in queue.IsDelayQueue ? [] : RecordOverrides.HeadersOf(message.Properties))
@@ -142,7 +144,7 @@ internal static class MessageRecords
             {
                 // The record of a delay queue has instructions instead of the publisher's headers.
                 if (Ascii.Equals(header.KeyUtf8, MessageFormat.DueHeader))
-                    return published;
+                    return DelayInstructions.WithCheckAttempt(published, CheckAttemptOf(record));
                 if (header.KeyUtf8.Length <= byte.MaxValue)
                     headers.Add(FieldOf(header.KeyUtf8, header.Value));
             }
@@ -154,6 +156,20 @@ internal static class MessageRecords
         return properties == published.Properties ? published
             : properties.AreDeliverable ? published.With(properties)
             : null;
+    }
+
+    private static int? CheckAttemptOf(in RecordView record)
+    {
+        foreach (var header in record.Headers)
+        {
+            if (
+                Ascii.Equals(header.KeyUtf8, QueueHeaders.CheckAttempt)
+                && int.TryParse(header.Value.Span, CultureInfo.InvariantCulture, out var attempt)
+            )
+                return attempt;
+        }
+
+        return null;
     }
 
     private static bool HasOriginalHeaders(MessageProperties properties, in RecordView record)

@@ -34,9 +34,12 @@ internal static class AutoCreatedQueues
     /// source keeps them: a link created it, it reads a Kafka topic or a subscription, or its name allows no suffix.
     /// </summary>
     public static string? ParkingQueueOf(QueueRecord source) =>
-        source is { OwnsTopic: true, Subscription: null }
+        source is { Subscription: null } and ({ OwnsTopic: true } or { Topic: "" })
         && !new QueueArguments(new(source.Arguments)).IsAutoCreated
-        && !source.Name.StartsWith("amq.", StringComparison.Ordinal)
+        && (
+            !source.Name.StartsWith("amq.", StringComparison.Ordinal)
+            || source.Name.StartsWith(ResourceNames.GeneratedPrefix, StringComparison.Ordinal)
+        )
         && IsValidName(source.Name + ParkingSuffix)
             ? source.Name + ParkingSuffix
             : null;

@@ -64,5 +64,9 @@ internal static class DelayedExchanges
 
     /// <summary>Marks a message as due by negating its x-delay header, so that no exchange delays it again.</summary>
     public static AmqpMessage AsDue(AmqpMessage message) =>
-        message.With(message.Properties.WithAnnotations([Field.Of(Header, -DelayMsOf(message.Properties))]));
+        message.With(
+            DelayInstructions
+                .WithoutAction(message.Properties)
+                .WithAnnotations([Field.Of(Header, -DelayMsOf(message.Properties))], mustFit: true)
+        );
 }

@@ -68,8 +68,21 @@ internal static class DeliveryDelays
     /// Builds the message head for the delay queue, with an envelope that lists the target queues. Throws <see cref="AmqpException"/> for
     /// too many targets.
     /// </summary>
-    public static AmqpMessage Wrap(AmqpMessage message, DeliveryInstructions instructions, List<AmqpQueue> targets, AmqpQueue delayQueue) =>
-        EnvelopeOf(message, targets, delayQueue, instructions: instructions) is { AreDeliverable: true } properties
+    public static AmqpMessage Wrap(
+        AmqpMessage message,
+        DeliveryInstructions instructions,
+        List<AmqpQueue> targets,
+        AmqpQueue delayQueue,
+        long wallClockMs
+    ) =>
+        EnvelopeOf(
+            message,
+            targets,
+            delayQueue,
+            instructions: instructions,
+            sentMs: message.Properties.Expiration is null ? 0 : wallClockMs
+        )
+            is { AreDeliverable: true } properties
             ? AmqpMessage.Of(Route, properties, body: [])
             : throw AmqpException.Precondition(
                 $"a message with a delivery time or duplicate id has too many target queues ({targets.Count})"
@@ -84,13 +97,16 @@ internal static class DeliveryDelays
         return AmqpMessage.Of(Route, EnvelopeOf(placeholder, [target], delayQueue, letter.Head.Length), letter.Bytes.Span);
     }
 
-    /// <summary>Returns the head and the body that the targets of a due message receive.</summary>
-    public static (AmqpMessage Head, ReadOnlyMemory<byte> Body) ContentOf(AmqpMessage waiting)
+    /// <summary>Returns the head and the body that the targets of a due message receive. The delay counts towards its TTL.</summary>
+    public static (AmqpMessage Head, ReadOnlyMemory<byte> Body) ContentOf(AmqpMessage waiting, long wallClockMs)
     {
         var envelope = EnvelopeIn(waiting) ?? new();
         var headBytes = Math.Clamp(envelope.HeadBytes, 0, waiting.Body.Length);
         var head = headBytes > 0 ? waiting.Body[..headBytes] : envelope.Head;
-        return (AmqpMessage.TryJoin(head.Span, body: []) ?? waiting.WithoutBody(), waiting.Body[headBytes..]);
+        var original = AmqpMessage.TryJoin(head.Span, body: []) ?? waiting.WithoutBody();
+        if (envelope.SentMs > 0)
+            original = original.With(original.Properties.AfterWaiting(wallClockMs - envelope.SentMs));
+        return (original, waiting.Body[headBytes..]);
     }
 
     private static DelayEnvelope? EnvelopeIn(AmqpMessage waiting) =>
@@ -101,13 +117,15 @@ internal static class DeliveryDelays
         List<AmqpQueue> targets,
         AmqpQueue delayQueue,
         int headBytes = 0,
-        DeliveryInstructions instructions = default
+        DeliveryInstructions instructions = default,
+        long sentMs = 0
     )
     {
         var envelope = new DelayEnvelope
         {
             Head = message.Head,
             HeadBytes = headBytes,
+            SentMs = sentMs,
             DelayQueue = delayQueue.Id,
             Targets = targets.ConvertAll(queue => new DelayEnvelope.Target { Queue = queue.Name, Serial = SerialOf(queue.Record) }),
         };

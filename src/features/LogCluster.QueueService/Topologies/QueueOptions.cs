@@ -62,7 +62,7 @@ internal sealed class QueueOptions
             (DeadLetterKey, DeadLetterOwner) = (null, queue.Owner);
         }
 
-        ParkingQueue = DeadLetterExchange is null || queue.IsAutoDelete ? null : AutoCreatedQueues.ParkingQueueOf(queue);
+        ParkingQueue = DeadLetterExchange is null ? null : AutoCreatedQueues.ParkingQueueOf(queue);
         var behavior = QueueBehavior.Of(queue);
         CountsReturns = arguments.IsQuorum && !behavior.FollowsRabbit43;
         var isSubscription = queue.Subscription is not null;

@@ -48,6 +48,8 @@ public readonly record struct BasicProperties(ReadOnlyMemory<byte> Bytes)
 
     public ReadOnlySpan<byte> EncodedTimestamp => Bytes.Span[Find(TimestampBit)];
 
+    public ReadOnlyMemory<byte> MessageId => Has(MessageIdBit) ? Bytes[Find(MessageIdBit)][1..] : default;
+
     public string? ReplyTo => TextAt(ReplyToBit);
 
     public string? UserId => TextAt(UserIdBit);

@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace LogCluster.Protocol.Amqp;
 
 /// <summary>
@@ -13,6 +15,9 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     /// <summary>The annotation with the history of a dead letter: one table for each queue and reason, the latest first.</summary>
     public const string DeathsAnnotation = "x-death";
 
+    /// <summary>Marks a TTL of 0 as elapsed. Otherwise that TTL would permit the delivery to a waiting consumer.</summary>
+    private const string ExpiredAnnotation = "x-opt-ttl-elapsed";
+
     public bool IsAmqp10 => Bytes.Span is [_, MessageSections.Marker, ..];
 
     /// <summary>The headers; for AMQP 1.0, the application properties and the annotations that begin with x-.</summary>
@@ -24,6 +29,9 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     public byte? Priority => IsAmqp10 ? Sections.Priority : Basic.Priority;
 
     public string? UserId => IsAmqp10 ? Sections.UserId : Basic.UserId;
+
+    /// <summary>The message id as text or bytes; empty without one.</summary>
+    public ReadOnlyMemory<byte> MessageId => IsAmqp10 ? BytesOf(FieldOf(Sections[PropertyField.MessageId])) : Basic.MessageId;
 
     /// <summary>The TTL in milliseconds as text; null if absent. An AMQP 0-9-1 publisher may have sent a non-numeric value.</summary>
     public string? Expiration =>
@@ -75,7 +83,26 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     public long? TtlMsFrom(long startMs) =>
         !IsAmqp10 ? Basic.TtlMs
         : Sections.ExpiryMs is { } expiryMs ? expiryMs - Math.Max(0, startMs)
+        : Sections.TtlMs == 0 && Sections.Annotations[ExpiredAnnotation].Flag == true ? -1
         : Sections.TtlMs;
+
+    /// <summary>Deducts a wait from the relative TTL of an AMQP 1.0 message, as an intermediary must (section 3.2.1).</summary>
+    public MessageProperties AfterWaiting(long waitedMs)
+    {
+        if (!IsAmqp10 || waitedMs <= 0 || Sections is not { ExpiryMs: null, TtlMs: { } ttlMs })
+            return this;
+        var reduced = new MessageProperties(Sections.WithTtl((uint)Math.Max(0, ttlMs - waitedMs)).Bytes);
+        return ttlMs > waitedMs ? reduced : reduced.WithAnnotations([Field.Of(ExpiredAnnotation, true)]);
+    }
+
+    /// <summary>Returns the content of a text or binary value, or a number as text. Other values and null yield no bytes.</summary>
+    public static ReadOnlyMemory<byte> BytesOf(Field? value) =>
+        value switch
+        {
+            { IsTextOrBytes: true } field => field.Value,
+            { Integer: { } number } => Encoding.ASCII.GetBytes($"{number}"),
+            _ => default,
+        };
 
     /// <summary>Returns the properties for an AMQP 0-9-1 consumer.</summary>
     /// <param name="hasBody">Whether the message body is not empty.</param>

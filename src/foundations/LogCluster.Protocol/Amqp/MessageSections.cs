@@ -149,6 +149,19 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
+    internal MessageSections WithTtl(uint ttlMs)
+    {
+        var header = Header;
+        return With(Descriptor.Header, writer =>
+            writer
+                .List(Descriptor.Header)
+                .Value(header[(int)HeaderField.Durable])
+                .Value(header[(int)HeaderField.Priority])
+                .Number(ttlMs)
+                .End()
+        );
+    }
+
     /// <summary>Replaces or inserts one section with whatever a callback writes. The flags are unchanged.</summary>
     internal MessageSections With(Descriptor section, Action<ValueWriter> write)
     {

@@ -43,17 +43,12 @@ public static class RecordOverrides
             .Keys.Where(name => !actual.ContainsKey(name) && !QueueHeaders.IsTiming(name) && (isTyped || original[name].IsTextOrBytes))
             .Concat(changed.Select(header => header.Name))
             .ToHashSet(StringComparer.Ordinal);
-        if (stale.Count == 0)
-            return stored;
-        return new(
-            stored.IsAmqp10
-                ? Replace(stored.ToSections(), stale, changed).Bytes
-                : stored
-                    .ToBasic()
-                    .WithHeaders(FieldTable.Of([.. stored.Headers.Where(header => !stale.Contains(header.Name)), .. changed]))
-                    .Bytes
-        );
+        return stale.Count == 0 ? stored : Replace(stored, stale, changed);
     }
+
+    /// <summary>Removes a header, annotation or application property.</summary>
+    public static MessageProperties WithoutHeader(MessageProperties stored, string name) =>
+        stored.FindHeader(name) is null ? stored : Replace(stored, new(StringComparer.Ordinal) { name }, []);
 
     /// <summary>Changes the body type to a data section if the value is no longer a valid body of the published type.</summary>
     public static MessageProperties WithValue(MessageProperties stored, ReadOnlySpan<byte> value)
@@ -127,6 +122,16 @@ public static class RecordOverrides
 
         Field WithBits(long bits) => original with { Value = Field.Of("", bits).Value[^original.Value.Length..] };
     }
+
+    private static MessageProperties Replace(MessageProperties stored, HashSet<string> stale, List<Field> added) =>
+        new(
+            stored.IsAmqp10
+                ? Replace(stored.ToSections(), stale, added).Bytes
+                : stored
+                    .ToBasic()
+                    .WithHeaders(FieldTable.Of([.. stored.Headers.Where(header => !stale.Contains(header.Name)), .. added]))
+                    .Bytes
+        );
 
     private static MessageSections Replace(MessageSections sections, HashSet<string> stale, List<Field> added)
     {

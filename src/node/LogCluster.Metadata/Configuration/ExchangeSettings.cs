@@ -21,11 +21,12 @@ public sealed class ExchangeSettings
         Bindings = [.. topic.ExchangeBindings.Select(Binding.Parse)];
         DelayMs = topic.ExchangeDelayMs;
         RequiresIds = topic.ExchangeDeduplicationWindowMs > 0;
-        DeduplicationWindowMs = string.IsNullOrEmpty(topic.AmqpQueueId) ? topic.ExchangeDeduplicationWindowMs : AmqpDeduplicationWindowMs;
+        IsOfQueue = !string.IsNullOrEmpty(topic.AmqpQueueId);
+        DeduplicationWindowMs = IsOfQueue ? AmqpDeduplicationWindowMs : topic.ExchangeDeduplicationWindowMs;
         IdHeader = topic.ExchangeIdHeader!;
         AlternateTopic = Optional(topic.ExchangeAlternateTopic);
         DeadLetterTopic = Optional(topic.ExchangeDeadletterTopic);
-        CheckTopic = Optional(topic.ExchangeCheckTopic);
+        CheckTopic = IsOfQueue && Bindings is [var due] ? due.Topic : Optional(topic.ExchangeCheckTopic);
         CheckIntervalMs = topic.ExchangeCheckIntervalMs;
         IsManaged = topic.RocketmqManaged;
         CheckAttempts = topic.ExchangeCheckAttempts;
@@ -72,6 +73,9 @@ public sealed class ExchangeSettings
     /// check-backs go directly to producers.
     /// </summary>
     public bool IsManaged { get; }
+
+    /// <summary>Whether the exchange belongs to an AMQP delay queue, which receives its due messages and its check-backs.</summary>
+    public bool IsOfQueue { get; }
 
     /// <summary>Returns the settings of an exchange; null for an ordinary topic.</summary>
     public static ExchangeSettings? Of(TopicConfigs topic) => topic.ExchangeType is null ? null : new(topic);

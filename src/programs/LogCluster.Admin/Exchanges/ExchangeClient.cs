@@ -49,6 +49,7 @@ public sealed class ExchangeClient(AdminClient admin)
                 {
                     Source = ExchangeSource.Parse(configs.GetValueOrDefault((topic.Name, ExchangeSource.Key))),
                     IsManaged = kinds[topic.Name] == TopicKind.RocketMqDelay,
+                    IsOfQueue = kinds[topic.Name].IsOfQueue(),
                     SideTopics =
                     [
                         .. SideTopicKeys.Select(key => configs.GetValueOrDefault((topic.Name, key), "")).Where(name => name.Length > 0),
@@ -284,6 +285,9 @@ public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<st
 
     /// <summary>Whether the cluster manages the exchange for RocketMQ clients. Its only target is the topic that it belongs to.</summary>
     internal bool IsManaged { get; init; }
+
+    /// <summary>Whether the topic stores the pending messages of a delayed AMQP exchange.</summary>
+    internal bool IsOfQueue { get; init; }
 
     /// <summary>All topics that the exchange writes to.</summary>
     public IEnumerable<string> Targets => Bindings.Select(TargetOf).Union(SideTopics, StringComparer.Ordinal);

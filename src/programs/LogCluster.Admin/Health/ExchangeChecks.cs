@@ -42,9 +42,9 @@ internal static class ExchangeChecks
         return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);
     }
 
-    /// <summary>The usual remedy for undecided messages is a dead-letter topic, which a RocketMQ exchange cannot have.</summary>
+    /// <summary>The usual remedy for undecided messages is a dead-letter topic, which RocketMQ and AMQP exchanges cannot have.</summary>
     private static Finding FindingOf(ExchangeInfo exchange, ExchangeStatus status, WaitReason reason) =>
-        exchange.IsManaged && reason.Code == WaitCode.Undecided
+        (exchange.IsManaged || exchange.IsOfQueue) && reason.Code == WaitCode.Undecided
             ? new Finding.HalfMessagesUndecided(exchange.Topic.Name, status.InDoubt)
             : new Finding.MessagesWait(ResourceName.Topic(exchange.Topic.Name), reason);
 }
