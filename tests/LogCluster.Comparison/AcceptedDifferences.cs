@@ -79,6 +79,8 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeConfigs, "", "flush.policy]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "Configs.Count", OwnConfig),
         new(ApiKey.CreateTopics, "", "flush.policy]", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "key.partitioner]", OwnConfig),
+        new(ApiKey.CreateTopics, "", "key.partitioner]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[schema.", OwnConfig),
         new(ApiKey.CreateTopics, "", "schema.validation.", OwnConfig),
         new(ApiKey.CreateTopics, "", "Configs.Count", OwnConfig),

@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
@@ -33,6 +34,12 @@ internal static class RpcHandlers
         table.Add(RpcCalls.DescribePermissions, (request, context) => Task.FromResult(OwnPermissions.Describe(context.Access, request)));
         table.Add(RpcCalls.DescribeGroupMemory, async (_, _) => await replicas.Groups.Coordinator.DescribeMemoryAsync());
         table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
+        table.Add(RpcCalls.ListPartitionerConflicts, (_, context) =>
+        {
+            var conflicts = services.Partitioners.ListConflicts();
+            conflicts.RemoveAll(conflict => !context.Access.Allows(AclOperation.Describe, Resource.Topic(conflict.Topic)));
+            return Task.FromResult<RpcResult<PartitionerConflictList>>(new PartitionerConflictList { Conflicts = conflicts });
+        });
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }
         );

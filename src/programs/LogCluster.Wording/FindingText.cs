@@ -43,6 +43,9 @@ public static class FindingText
                 + $"{Excerpt.OfNames([.. f.Topics])}. {ReplicationRemedy(f)}",
             Finding.LessReplicatedThanSource f => $"{f.Topic} stores messages of {f.Source}, but has a lower replication factor. "
                 + $"To match it, run: logctl topics alter {f.Topic} --replication-factor {f.Factor} --throttle 50MB",
+            Finding.PartitionersMixed f => $"the client '{f.ClientId}' partitions the keys of {f.Topic} with {f.Used}, but the topic's "
+                + $"partitioner is {f.Expected}, so a key may be in two partitions. Change the client's partitioner, or run: "
+                + $"logctl config alter topic/{f.Topic} --set key.partitioner={f.Used}",
             Finding.SettingsCompared => "the brokers run, but not all settings apply as configured",
             Finding.FileSettingOverridden f => $"the configuration file of {Brokers(f.Brokers)} sets {f.Setting}, but the stored value "
                 + $"{f.Key}={f.Value} overrides it. {OverrideRemedy(f)}",
@@ -207,7 +210,7 @@ public static class FindingText
                     + "the user that should own it",
             Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "
                 + $"Send {Them(f.Count)} again",
-            Finding.HalfMessagesUndecided f => $"no RocketMQ producer has decided {Plural.Of(f.Count, "half message")}. Resolve "
+            Finding.HalfMessagesUndecided f => $"no producer has decided {Plural.Of(f.Count, "half message")}. Resolve "
                 + $"{Them(f.Count)} with logctl exchanges commit or cancel. For the ids, run: logctl exchanges pending {f.Exchange}",
             Finding.RetentionHeld f => $"{QueueText.TitleOf(f.Group)} holds back the retention of topic {f.Topic}, whose oldest "
                 + $"unprocessed message is {Units.Duration(f.AgeSeconds)} old. Start its consumers, or set retention.ms on the topic. "

@@ -1,3 +1,5 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -11,6 +13,8 @@ public sealed class DeletionIfEmptyTests
     [InlineData("publish")]
     [InlineData("transaction")]
     [InlineData("dead letter")]
+    [InlineData("acks=all")]
+    [InlineData("acks=1")]
     public void A_message_that_races_with_the_deletion_is_rejected_or_prevents_it(string path)
     {
         using var cluster = AmqpNodes.Three();
@@ -24,7 +28,8 @@ public sealed class DeletionIfEmptyTests
                     await cluster.OpenAmqpAsync(2),
                     await channel.Client.OpenAsync(confirms: path != "transaction")
                 );
-                var send = await PrepareAsync(path, publisher, name);
+                using var producer = await cluster.ConnectAsync(cluster.Image.FindTopic($"{name}-queue")!.Partitions[0].Leader.Value);
+                var send = path.StartsWith("acks", StringComparison.Ordinal) ? ProduceAsync : await PrepareAsync(path, publisher, name);
                 var deleting = AfterAsync(-lagMs, () => TryAsync(DeleteIfEmptyAsync(cleaner, name)));
                 var (isAccepted, isDeleted) = (await AfterAsync(lagMs, send), await deleting);
                 outcomes.Add(isDeleted);
@@ -34,6 +39,10 @@ public sealed class DeletionIfEmptyTests
                 await channel.DeclareAsync(name);
                 await Task.Delay(TimeSpan.FromSeconds(3), channel.Client.Time);
                 Assert.Equal(["payment"], await channel.DrainAsync(name));
+
+                async Task<bool> ProduceAsync() =>
+                    (await producer.ProduceAsync($"{name}-queue", Batches.Of("payment"), (short)(path == "acks=1" ? 1 : -1))).ErrorCode
+                    == ErrorCode.None;
             }
 
             Assert.Equal(2, outcomes.Count);

@@ -25,6 +25,7 @@ public sealed class MirroredKeysTests
             [
                 "errors.deadletterqueue.group.enable",
                 "flush.policy",
+                "key.partitioner",
                 "max.decompressed.message.bytes",
                 "remote.copy.lag.bytes",
                 "remote.copy.lag.ms",

@@ -54,6 +54,7 @@ public sealed class KeyEffectTests
             ["logcluster.standby.state", "logcluster.standby.source.credentials", "standby.copy"]
         ),
         ("LogCluster.Broker.Tests/Backups/RestoreComparisonTests.cs", ["restore.origin"]),
+        ("LogCluster.Broker.Tests/Producing/PartitionerTests.cs", ["key.partitioner", "key.partitioner.detected"]),
         ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
         (
             "LogCluster.Broker.Tests/Backups/BackupRoundTests.cs",

@@ -221,6 +221,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             PartitionCount = topic.Partitions.Count,
             KeylessPartition = (_shipmentCount++ & int.MaxValue) % topic.Partitions.Count,
             Count = _deliveries.Count,
+            // The key of a relay selects its partition by murmur2.
+            Partitioner = (sbyte)(IsCrossPartition ? UsualPartitioner.Murmur2 : image.PartitionerOf(Topic)),
         };
         var batches = _deliveries.GroupBy(PartitionOf, delivery => delivery.Record);
         return new(topic.Id, [.. batches.Select(records => new OutgoingBatch(records.Key, [.. records]))], image.NextOffset);
@@ -331,7 +333,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// </summary>
     private int PartitionOf(Delivery delivery) =>
         exchange.Instructions.Settings.IsManaged ? (delivery.Message.Number(QueueHeaders.Partition) ?? 0) % stored.InFlight!.PartitionCount
-        : delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
+        : delivery.Message.Key is { } key
+            ? UsualPartitions.Of(key.Span, stored.InFlight!.PartitionCount, (UsualPartitioner)stored.InFlight.Partitioner)
         : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
         : stored.InFlight!.KeylessPartition;
 

@@ -45,8 +45,10 @@ public sealed class InternalProducer(
         // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
         using var builder = BuilderOf(batch);
         var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
-        var written = await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
-        return written.Error;
+        // A source that checks the capacity of a queue also checks its deletion.
+        return attempt is { IsAdmitted: true, Owner: null }
+            ? (await writes.WriteAsNodeAsync(routed)).Error
+            : await writes.DeliverAsync(attempt.Owner, routed);
     }
 
     private RecordBatchBuilder BuilderOf(OutgoingBatch batch)

@@ -70,6 +70,11 @@ internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageA
         return null;
     }
 
+    public ValueTask<bool> MayAcknowledgeAsync(Uuid queue, int timeoutMs) =>
+        Topology.FindQueue(queue) is { IsDelayQueue: true } || !frontend.Node.Image.RunsOnly(ReleaseLevel.V013)
+            ? new(true)
+            : QueueSeals.MayConfirmAsync(queue, Topology, frontend.Node, frontend.Node.MonotonicMs + timeoutMs);
+
     public async Task<Fault?> PrepareDeletionAsync(string topic)
     {
         if (

@@ -43,15 +43,15 @@ internal sealed class QueueMeter(IQueueStore store, AmqpContext node)
     /// <param name="uncertainCount">See <see cref="IQueueStore.UncertainCount"/>.</param>
     public QueueCounts Count(long uncertainCount, int consumerCount)
     {
-        // This comes first, so that a transaction which commits in between is counted as ready.
-        var hasOpenTransaction = store.HasOpenTransaction;
+        // This comes first, so that a record which is committed in between is counted as ready.
+        var hasUncommitted = store.HasUncommitted;
         return store.Drive(window => new QueueCounts
         {
             Messages = uncertainCount + store.CountReady(window),
             Consumers = consumerCount,
             IsUntouched = consumerCount == 0 && !store.WasConsumed && window is { StartOffset: 0, DoneCount: 0, AcquiredCount: 0 },
             HasUnfinished =
-                hasOpenTransaction || window.AcquiredCount + window.WaitingCount > window.Dead.WaitingCount + window.Dead.RoutedCount,
+                hasUncommitted || window.AcquiredCount + window.WaitingCount > window.Dead.WaitingCount + window.Dead.RoutedCount,
         });
     }
 

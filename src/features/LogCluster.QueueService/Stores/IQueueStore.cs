@@ -25,8 +25,8 @@ internal interface IQueueStore
     /// <summary>Whether the stored state says that the queue once had a consumer.</summary>
     bool WasConsumed => false;
 
-    /// <summary>Whether an open transaction hides the end of the log.</summary>
-    bool HasOpenTransaction => false;
+    /// <summary>Whether the log ends with records that are not replicated yet, or that an open transaction hides.</summary>
+    bool HasUncommitted => false;
 
     /// <summary>Whether the log's disk is short of space.</summary>
     bool IsShortOfSpace => false;

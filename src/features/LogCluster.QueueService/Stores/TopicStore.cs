@@ -29,7 +29,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public bool WasConsumed => share.WasConsumed;
 
-    public bool HasOpenTransaction => share.Source.HighWatermark.Current > Drive(window => share.Log.EndFor(window.Settings.Scan));
+    public bool HasUncommitted => share.Source.Log.LogEndOffset > Drive(window => share.Log.EndFor(window.Settings.Scan));
 
     /// <summary>Whether a failed open would fail again, because the share state is unavailable.</summary>
     public bool LacksState => !share.NeedsSuccessor;

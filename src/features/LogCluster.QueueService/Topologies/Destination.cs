@@ -6,6 +6,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules;
 using LogCluster.Rules.Selectors;
 
 namespace LogCluster.QueueService.Topologies;
@@ -183,7 +184,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// producer does.
     /// </summary>
     public int PartitionOf(AmqpMessage message, MetadataImage image) =>
-        IsInMemory || record.OwnsTopic ? 0 : Partitioner.ForKey(message.RoutingKey, PartitionCount(image));
+        IsInMemory || record.OwnsTopic
+            ? 0
+            : UsualPartitions.Of(message.RoutingKey, PartitionCount(image), image.PartitionerOf(record.Topic));
 
     public int PartitionCount(MetadataImage image) => IsInMemory ? 1 : image.FindTopic(record.TopicId)?.Partitions.Count ?? 1;
 

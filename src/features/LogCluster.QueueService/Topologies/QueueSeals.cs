@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Topologies;
 /// a writer       confirms a stored message only while it has a lease, and the queue has no seal
 /// </code>
 /// A confirmed message was therefore stored before step 2, or after the seal was removed. A writer removes a seal that lasts too long,
-/// because the deleting node may have crashed.
+/// because the deleting node may have crashed. For a Kafka producer, the partition leader is the writer.
 /// </summary>
 internal static class QueueSeals
 {
@@ -22,9 +22,14 @@ internal static class QueueSeals
 
     /// <summary>
     /// Waits until the messages that were just written to a queue may be confirmed. Returns false if a deletion with if-empty has
-    /// discarded them, or the node stops first.
+    /// discarded them, or if the node stops or the monotonic deadline passes first.
     /// </summary>
-    public static async ValueTask<bool> MayConfirmAsync(Uuid queue, TopologyCache topology, AmqpContext node)
+    public static async ValueTask<bool> MayConfirmAsync(
+        Uuid queue,
+        TopologyCache topology,
+        AmqpContext node,
+        long deadlineMs = long.MaxValue
+    )
     {
         if (!node.Failpoints.WaitsForSeals)
             return true;
@@ -40,7 +45,7 @@ internal static class QueueSeals
                 (seen, endMs) = (seal, seal.IsZero ? long.MaxValue : node.MonotonicMs + SealMsMax);
             if (node.MonotonicMs >= endMs)
                 await topology.TryChangeAsync(ChangeOf(queue, seal, SealStep.Unseal));
-            if (!await node.PauseAsync(hasLease ? CheckIntervalMs : 10 * CheckIntervalMs))
+            if (node.MonotonicMs >= deadlineMs || !await node.PauseAsync(hasLease ? CheckIntervalMs : 10 * CheckIntervalMs))
                 return false;
         }
     }

@@ -39,6 +39,8 @@ public static class RpcCalls
         new(RpcId.DescribeControllers, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, StrandedClientList> ListStrandedClients { get; } =
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, PartitionerConflictList> ListPartitionerConflicts { get; } =
+        new(RpcId.ListPartitionerConflicts, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, ClockReport> DescribeClock { get; } =
         new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
     public static RpcCall<AcceptClockRequest, EmptyMessage> AcceptClock { get; } =

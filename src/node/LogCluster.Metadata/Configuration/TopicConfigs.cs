@@ -56,6 +56,8 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     {
         if (overrides.TryGetValue(key, out var own))
             return new ConfigValue(key, own.Trim(), ConfigSource.DynamicTopic, "topic");
+        if (key == TopicPartitioners.SettingKey && overrides.TryGetValue(TopicPartitioners.DetectedKey, out var detected))
+            return new ConfigValue(key, detected, ConfigSource.Default, "default");
         var definition = Definition(key);
         var given = node.Chain(definition.Synonyms).FirstOrDefault(value => value.Source != ConfigSource.Default);
         return Resolve(

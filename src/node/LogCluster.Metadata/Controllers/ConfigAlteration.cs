@@ -58,7 +58,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             foreach (var config in requested.Configs)
                 values[config.Name] = config.Value!;
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
-            KeepTieringIds(image.ConfigsOf(resource), values);
+            KeepAutomaticValues(image.ConfigsOf(resource), values);
             BackupKeys.Keep(image.ConfigsOf(resource), values);
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
@@ -153,15 +153,17 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
     }
 
     /// <summary>
-    /// Preserves the store id and the copy id, although AlterConfigs removes all keys that it does not name. Without the copy id, a
-    /// restored cluster would delete the remote segments of its source.
+    /// Preserves the store id, the copy id and the detected partitioner, although AlterConfigs removes all keys that it does not name.
+    /// Without the copy id, a restored cluster would delete the remote segments of its source.
     /// </summary>
-    private static void KeepTieringIds(ImmutableSortedDictionary<string, string> old, SortedDictionary<string, string> values)
+    private static void KeepAutomaticValues(ImmutableSortedDictionary<string, string> old, SortedDictionary<string, string> values)
     {
         if (old.TryGetValue(MetadataImageRecords.CopyIdKey, out var id))
             values.TryAdd(MetadataImageRecords.CopyIdKey, id);
         if (old.TryGetValue(StoreIdSetting.Key, out var storeId))
             values.TryAdd(StoreIdSetting.Key, storeId);
+        if (old.TryGetValue(TopicPartitioners.DetectedKey, out var partitioner))
+            values.TryAdd(TopicPartitioners.DetectedKey, partitioner);
     }
 
     /// <summary>Rejects a second object store id, so that the first broker wins when several register their stores concurrently.</summary>

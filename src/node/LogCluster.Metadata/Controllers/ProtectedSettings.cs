@@ -28,7 +28,7 @@ internal sealed class ProtectedSettings(MetadataImage image, ConfigResource reso
     {
         var role = image.RoleOf(topic.Name);
         if (role.System is not { } system)
-            return (IsOfNode ? null : CheckMarkers()) ?? CheckName();
+            return (IsOfNode ? null : CheckMarkers()) ?? CheckPartitioner() ?? CheckName();
         // Kafka brokers choose their own settings, which include a retention. Automatic creation sets none.
         var isFromKafka = system == SystemTopic.RemoteLogMetadata && values.ContainsKey(RetentionKey);
         return system.CheckPartitionCount(Math.Max(topic.NumPartitions, topic.Assignments.Count))
@@ -48,6 +48,8 @@ internal sealed class ProtectedSettings(MetadataImage image, ConfigResource reso
             return loss;
         if (!IsOfNode && CheckChangeByClient(role, node, namesRemovals) is { } harm)
             return harm;
+        if (role is not null && CheckPartitioner() is { } misplacing)
+            return misplacing;
         // Replication throttles name local brokers, so they may differ from those in a standby's source.
         return StandbyTopics.FaultOfChange(_old, values)
             ?? (ChangedKeys.All(ReplicaThrottle.IsKey) ? null : role?.Refuses(TopicOperation.Configure));
@@ -80,6 +82,17 @@ internal sealed class ProtectedSettings(MetadataImage image, ConfigResource reso
         ChangedKeys.FirstOrDefault(key => key is RocketMqTopics.ManagedKey or RocketMqTopics.SourcesKey) is { } marker
             ? Invalid($"Only the cluster sets {marker} on the topics that it manages for RocketMQ clients.")
             : BackupKeys.FaultOfChange(_old, values);
+
+    /// <summary>The first detected partitioner is final, because a change moves keys to other partitions.</summary>
+    private Fault? CheckPartitioner()
+    {
+        const string Key = TopicPartitioners.SettingKey;
+        if (Changes(TopicPartitioners.DetectedKey) && (!IsOfNode || _old.ContainsKey(TopicPartitioners.DetectedKey)))
+            return Invalid($"Only the cluster sets {TopicPartitioners.DetectedKey}. To override it, set {Key}.");
+        return !IsOfNode && Changes(Key) && values.ContainsKey(Key) && image.FindObstacle(ReleaseLevel.V013) is { } obstacle
+            ? Invalid($"Cannot set {Key}, because {obstacle}.")
+            : null;
+    }
 
     /// <summary>Rejects an ordinary topic that would displace a managed one. A restored or copied topic retains its name.</summary>
     private Fault? CheckName() =>

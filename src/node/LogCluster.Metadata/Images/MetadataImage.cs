@@ -118,6 +118,11 @@ public sealed record MetadataImage
     public ImmutableSortedDictionary<string, string> ConfigsOf(ConfigResource resource) =>
         Configs.GetValueOrDefault(resource, TopicConfigs.NoOverrides);
 
+    /// <summary>Returns the partitioner with which nodes write keyed records to a topic. Release 0.12 knows only murmur2.</summary>
+    public UsualPartitioner PartitionerOf(string topic) =>
+        (IsFinalizedAt(ReleaseLevel.V013) ? TopicPartitioners.Find(ConfigsOf(ConfigResource.Topic(topic))) : null)
+        ?? UsualPartitioner.Murmur2;
+
     public GroupConfig ConfigOfGroup(string groupId, NodeConfig node) => new(node, ConfigsOf(new(ConfigResource.GroupType, groupId)));
 
     /// <summary>Returns an exchange's source; null if the resource has no source.</summary>

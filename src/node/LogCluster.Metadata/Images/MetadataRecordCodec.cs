@@ -1,10 +1,14 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>Reads and writes the record values of the metadata log.</summary>
+/// <summary>
+/// Reads and writes the record values of the metadata log. The partitioner of a topic is a setting, but is stored in a tagged field of a
+/// NoOpRecord. Nodes set it automatically, and after a rollback Kafka would reject every change to a topic with an unknown setting.
+/// </summary>
 public static class MetadataRecordCodec
 {
     public static byte[] Write(IMetadataRecord record) => Write(record, MetadataVersions.Newest);
@@ -14,6 +18,8 @@ public static class MetadataRecordCodec
     /// </summary>
     public static byte[] Write(IMetadataRecord record, short level)
     {
+        if (record is ConfigRecord { Name: TopicPartitioners.SettingKey or TopicPartitioners.DetectedKey } setting)
+            record = Hide(setting);
         Trim(record, level);
         using var writer = new WireWriter(128);
         MetadataRecordFrame.Write(writer, record, VersionOf(record, level));
@@ -28,8 +34,26 @@ public static class MetadataRecordCodec
         var record = MetadataRecordFrame.Read(value, out var version, out var error);
         if (record is null)
             Invariant.Fail($"a metadata record of version {version} cannot be read: {error}");
-        return record;
+        return record is NoOpRecord { TopicSettings: [var setting] }
+            ? ConfigResource.Topic(setting.Topic).ToRecord(setting.Name, setting.Value)
+            : record;
     }
+
+    private static IMetadataRecord Hide(ConfigRecord setting) =>
+        setting.ResourceType == ConfigResource.TopicType
+            ? new NoOpRecord
+            {
+                TopicSettings =
+                [
+                    new()
+                    {
+                        Topic = setting.ResourceName,
+                        Name = setting.Name,
+                        Value = setting.Value,
+                    },
+                ],
+            }
+            : setting;
 
     private static void Trim(IMetadataRecord record, short level)
     {

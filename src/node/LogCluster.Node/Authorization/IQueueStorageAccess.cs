@@ -23,6 +23,12 @@ public interface IQueueStorageAccess
     ValueTask<Fault?> CheckCapacityAsync(string topic, int recordCount, Func<long, long, bool> fits);
 
     /// <summary>
+    /// Waits until records that were written to a queue's topic may be acknowledged. Returns false after the timeout, or if a deletion
+    /// with if-empty has discarded them.
+    /// </summary>
+    ValueTask<bool> MayAcknowledgeAsync(Uuid queue, int timeoutMs);
+
+    /// <summary>
     /// Forwards the blocked messages of the queues that a topic deletion would remove. Returns an error if any may remain, or else null.
     /// </summary>
     Task<Fault?> PrepareDeletionAsync(string topic);

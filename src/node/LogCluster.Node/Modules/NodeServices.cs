@@ -64,7 +64,9 @@ public sealed class NodeServices
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         var headroom = new DiskHeadroom(node.Partitions, ForwardingBacklog, runtime.Logging.Of(LogArea.Storage));
         InvalidRecords = new(runtime.Logging.Of(LogArea.Network), runtime.Time);
-        Produce = new(context, transactions.Verifier, new(metadata, Partitions, runtime), headroom, InvalidRecords, node.Live, SchemaGuard);
+        Partitioners = new(metadata, Controller, runtime.Time);
+        var limits = new ProducerLimits(metadata, Partitions, runtime);
+        Produce = new(context, transactions.Verifier, limits, headroom, InvalidRecords, Partitioners, node.Live, SchemaGuard);
         Records = context;
         Owners = new(context);
         DeletionSurvey = new(node, context.Readers, groups, Controller, metadata);
@@ -128,6 +130,8 @@ public sealed class NodeServices
     public ProduceService Produce { get; }
 
     public InvalidRecords InvalidRecords { get; }
+
+    public PartitionerDetector Partitioners { get; }
 
     public FetchService Fetch { get; }
 

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Partitions;
 using LogCluster.Replication.InSync;
@@ -26,6 +27,10 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
 
     /// <summary>Returns a topic's role in the current metadata.</summary>
     public TopicRole RoleOf(string topic) => metadata.Current.RoleOf(topic);
+
+    /// <summary>Returns the id of the declared queue that owns a topic, or null.</summary>
+    internal Uuid? QueueOf(string topic) =>
+        QueueResources.QueueIdOf(ConfigResource.Topic(topic), metadata.Current) is { } text && Uuid.TryParse(text, out var id) ? id : null;
 
     /// <summary>
     /// Returns the error for a partition without a local replica: it is unknown, it is on other brokers, or its log could not be opened.

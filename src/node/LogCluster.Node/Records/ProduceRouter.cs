@@ -44,6 +44,20 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         node.Authorizer.QueueStorage.Current?.CheckCapacityAsync(topic, recordCount, static (count, bytes) => count > 0 && bytes > 0)
         ?? default;
 
+    /// <summary>
+    /// Writes a batch for a writer that does not know declared queues. If a deletion with if-empty may have discarded the batch, the result
+    /// is a retriable error.
+    /// </summary>
+    /// <param name="sender">Null for the cluster itself.</param>
+    public async Task<ErrorCode> DeliverAsync(Sender? sender, RoutedBatch batch)
+    {
+        var queue = node.Partitions.QueueOf(batch.Topic.Name);
+        var error = (await (sender is { } owner ? WriteAsync(owner, batch) : WriteAsNodeAsync(batch))).Error;
+        return error == ErrorCode.None && queue is { } id && !await node.MayAcknowledgeAsync(id, TimeoutMs)
+            ? ErrorCode.NotEnoughReplicasAfterAppend
+            : error;
+    }
+
     private Task<RoutedResult> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
         node.Partitions.RoleOf(batch.Topic.Name).System is null
             ? RouteAsync(sender, batch)

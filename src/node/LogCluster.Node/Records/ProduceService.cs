@@ -32,6 +32,7 @@ public sealed class ProduceService(
     ProducerLimits limits,
     DiskHeadroom headroom,
     InvalidRecords invalid,
+    PartitionerDetector partitioners,
     LiveConfig config,
     ExtensionPoint<ISchemaGuard> schemas
 )
@@ -105,7 +106,19 @@ public sealed class ProduceService(
             node.Metrics?.ProducesWaiting(-1);
         }
 
+        if (call.ToQueues is { } queued)
+            await CheckDeletionsAsync(call, queued, Math.Min(timeoutMs, (int)ShortWaitMax.TotalMilliseconds));
         node.Traffic.OnAcknowledged(call.StartedAt);
+    }
+
+    /// <summary>Withholds the acknowledgement of batches whose queue was deleted as empty before they were counted.</summary>
+    private async ValueTask CheckDeletionsAsync(ProduceCall call, List<(Uuid Queue, ProducedBatch Batch)> queued, int timeoutMs)
+    {
+        foreach (var (queue, batch) in queued.Where(one => one.Batch.Result.Error == ErrorCode.None))
+        {
+            if (!await node.MayAcknowledgeAsync(queue, timeoutMs - (int)node.Time.GetElapsedTime(call.StartedAt).TotalMilliseconds))
+                batch.Result = batch.Result with { Error = ErrorCode.NotEnoughReplicasAfterAppend, BaseOffset = -1 };
+        }
     }
 
     private void Authorize(in Sender sender, ProduceCall call)
@@ -226,6 +239,14 @@ public sealed class ProduceService(
         }
 
         node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length, call.StartedAt);
+        if (call.IsOfClient)
+            partitioners.Sample(partition!, batch.Records.Memory.Span, call.Sender?.ClientId ?? "");
+        if (
+            call is { IsOfClient: true, Acks: not 0 }
+            && partition!.Settings.IsOfQueue
+            && node.Partitions.QueueOf(partition.TopicPartition.Topic) is { } queue
+        )
+            (call.ToQueues ??= []).Add((queue, batch));
         if (!partition!.Producing.MayAcknowledge(result, call.Acks))
             (call.Pending ??= []).Add((partition, batch));
         return true;
@@ -374,6 +395,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     /// <summary>The appended batches that cannot be acknowledged yet.</summary>
     internal List<(Partition Partition, ProducedBatch Batch)>? Pending { get; set; }
+
+    /// <summary>The batches that a client has appended to the topics of declared queues.</summary>
+    internal List<(Uuid Queue, ProducedBatch Batch)>? ToQueues { get; set; }
 }
 
 /// <summary>One record batch for one partition, with the result of its append.</summary>

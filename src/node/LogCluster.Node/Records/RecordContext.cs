@@ -33,6 +33,10 @@ public sealed record RecordContext(
     public Fault? CheckAccess(in Client client, AclOperation operation, in TopicKey topic) =>
         Authorizer.AccessOf(client).CheckTopic(operation, topic.IsById, topic.Id, topic.Name);
 
+    /// <inheritdoc cref="IQueueStorageAccess.MayAcknowledgeAsync"/>
+    internal ValueTask<bool> MayAcknowledgeAsync(Uuid queue, int timeoutMs) =>
+        Authorizer.QueueStorage.Current?.MayAcknowledgeAsync(queue, timeoutMs) ?? new(true);
+
     /// <summary>Counts the bytes that a response carries to a consumer, and mutes a consumer that is above its quota.</summary>
     public void OnConsumed(in Client client, long bytes)
     {

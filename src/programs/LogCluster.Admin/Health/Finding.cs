@@ -35,6 +35,7 @@ public abstract record Finding
                 or LessReplicatedThanSource
                 or FileSettingOverridden
                 or TopicDefaultDiffers
+                or PartitionersMixed
                 or LogsTruncated
                 or JournalDamaged
                 or RightLost
@@ -97,6 +98,9 @@ public abstract record Finding
     public sealed record LessReplicatedThanSource(string Topic, string Source, int Factor) : Finding;
 
     public sealed record SettingsCompared : Finding;
+
+    /// <summary>A client hashes the keys of a topic with <c>Used</c>, but the topic's partitioner is <c>Expected</c>.</summary>
+    public sealed record PartitionersMixed(string Topic, string ClientId, string Used, string Expected) : Finding;
 
     /// <summary>A setting in the configuration files of brokers has no effect, because the metadata stores another value.</summary>
     /// <param name="Setting">The file's setting, as NAME=VALUE.</param>

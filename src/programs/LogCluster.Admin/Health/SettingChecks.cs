@@ -1,10 +1,12 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using Setting = LogCluster.Protocol.DescribeConfigsResponse.DescribeConfigsResourceResult;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Finds broker settings that do not have the effect that their configuration files suggest.</summary>
+/// <summary>Finds broker settings that do not have the effect that their configuration files suggest, and mixed partitioners.</summary>
 internal static class SettingChecks
 {
     private const sbyte DynamicBrokerSource = 2;
@@ -45,15 +47,24 @@ internal static class SettingChecks
     {
         var silent = await admin.Cluster.Probes.FindSilentAsync();
         var settings = new List<(int Broker, Setting Setting)>();
+        var conflicts = new List<PartitionerConflictList.Conflict>();
         foreach (var id in (await admin.Cluster.DescribeAsync([])).Brokers.Keys.Except(silent))
         {
             var described = await admin.Configs.DescribeAsync(ResourceName.Broker(new(id)), withDocumentation: false).IfAllowedAsync();
             settings.AddRange((described ?? []).Select(setting => (id, setting)));
+            var listed = await (await admin.Cluster.ConnectAsync(new NodeId(id))).Rpc.CallAsync(RpcCalls.ListPartitionerConflicts, new());
+            conflicts.AddRange(listed.Response?.Conflicts ?? []);
         }
 
-        List<Finding> found = [.. FindOverridden(settings), .. FindDiffering(settings)];
+        List<Finding> found = [.. FindOverridden(settings), .. FindDiffering(settings), .. FindMixed(conflicts)];
         return (found.Count == 0 ? null : new Finding.SettingsCompared(), found);
     }
+
+    private static IEnumerable<Finding> FindMixed(List<PartitionerConflictList.Conflict> conflicts) =>
+        conflicts
+            .DistinctBy(conflict => (conflict.Topic, conflict.Used))
+            .OrderBy(conflict => conflict.Topic, StringComparer.Ordinal)
+            .Select(conflict => new Finding.PartitionersMixed(conflict.Topic, conflict.ClientId, conflict.Used, conflict.Expected));
 
     /// <summary>A setting's synonyms are in order of precedence, and may include other keys, such as those with another unit.</summary>
     private static IEnumerable<Finding> FindOverridden(List<(int Broker, Setting Setting)> settings) =>

@@ -6,12 +6,13 @@ namespace LogCluster.Admin.Logs;
 
 /// <summary>
 /// Chooses the partition for a key. Compaction works within a partition, and client libraries partition keys differently, so a compacted
-/// topic is scanned once. Existing keys stay in their partition, and new keys use the detected partitioner. Other topics use the Java
-/// partitioner. Not thread-safe.
+/// topic is scanned once. Existing keys stay in their partition, and new keys use the partitioner that fits them. Other topics use their
+/// <c>key.partitioner</c>. Not thread-safe.
 /// </summary>
 internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
 {
     private const string PolicyKey = "cleanup.policy";
+    private const sbyte TopicSource = 1;
 
     /// <summary>The maximum number of records to scan for keys. A byte limit also applies.</summary>
     private const int ReadRecordsMax = 200_000;
@@ -23,10 +24,10 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
     /// <summary>For each key hash, the partitions in which the key's last record is not a tombstone.</summary>
     private readonly Dictionary<UInt128, int[]> _holders = [];
 
-    /// <summary>The partitioners consistent with all values scanned so far. An empty topic uses the first entry.</summary>
-    private readonly List<UsualPartitioner> _fitting = [UsualPartitioner.Murmur2, UsualPartitioner.Crc32];
+    /// <summary>The partitioners consistent with all values scanned so far. The topic's own partitioner is preferred.</summary>
+    private readonly List<UsualPartitioner> _fitting = [.. Enum.GetValues<UsualPartitioner>()];
 
-    private Task<bool?>? _isCompacted;
+    private Task<KeySettings>? _settings;
     private Task<Coverage>? _reading;
 
     private enum Coverage
@@ -44,11 +45,10 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
     {
         if (topic.Partitions.Count == 1)
             return 0;
-        _isCompacted ??= IsCompactedAsync();
+        var (isCompacted, partitioner, isExplicit) = await (_settings ??= ReadSettingsAsync(cluster, topic.Name));
         // A user who may only write does not see the policy. Then a tombstone is the only sign of compaction.
-        var isCompacted = await _isCompacted ?? isTombstone;
-        if (!isCompacted)
-            return Partitioner.ForKey(key, topic.Partitions.Count);
+        if (!(isCompacted ?? isTombstone))
+            return UsualPartitions.Of(key, topic.Partitions.Count, partitioner);
 
         _reading ??= ReadAsync();
         var coverage = await _reading;
@@ -58,19 +58,25 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
             [_, ..] several => throw Unknown($"this key is in the partitions {string.Join(" and ", several.Order())}"),
             _ when coverage == Coverage.Denied => throw Unknown("you lack the read permission to find this key's partition"),
             _ when coverage == Coverage.Beginning && isTombstone => throw Unknown("the topic is too large to search for this key"),
-            _ when _fitting is [var partitioner, ..] => UsualPartitions.Of(key, topic.Partitions.Count, partitioner),
+            _ when isExplicit || _fitting.Contains(partitioner) => UsualPartitions.Of(key, topic.Partitions.Count, partitioner),
+            _ when _fitting is [var fitting, ..] => UsualPartitions.Of(key, topic.Partitions.Count, fitting),
             _ => throw Unknown("this key was not found, and the other keys match no known partitioner"),
         };
     }
 
-    /// <summary>Returns whether the topic is compacted; null if the user may not read its settings.</summary>
-    private async Task<bool?> IsCompactedAsync()
+    /// <summary>Reads the settings that determine the partitions of a topic's keys.</summary>
+    public static async Task<KeySettings> ReadSettingsAsync(Cluster cluster, string name)
     {
         var settings = await cluster
-            .CallAnyAsync(any => ConfigClient.ReadAllAsync(any, ResourceName.Topic(topic.Name), PolicyKey))
+            .CallAnyAsync(any => ConfigClient.ReadAllAsync(any, ResourceName.Topic(name), PolicyKey, TopicPartitioners.SettingKey))
             .IfAllowedAsync();
-        return settings?.Exists(setting =>
-            setting is { Name: PolicyKey, Value: { } policy } && policy.Contains("compact", StringComparison.Ordinal)
+        var partitioner = settings?.Find(setting => setting.Name == TopicPartitioners.SettingKey);
+        return new(
+            settings?.Exists(setting =>
+                setting is { Name: PolicyKey, Value: { } policy } && policy.Contains("compact", StringComparison.Ordinal)
+            ),
+            TopicPartitioners.Parse(partitioner?.Value) ?? UsualPartitioner.Murmur2,
+            partitioner?.ConfigSource == TopicSource
         );
     }
 
@@ -110,3 +116,8 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
     private AdminException Unknown(string reason) =>
         new($"In {topic.Name} a record replaces a key only within its partition, and {reason}.", AdminFault.KeyPartitionUnknown);
 }
+
+/// <summary>The topic settings that determine the partition of a key.</summary>
+/// <param name="IsCompacted">Null if the user may not read the settings.</param>
+/// <param name="IsExplicit">Whether an operator has set the partitioner.</param>
+internal sealed record KeySettings(bool? IsCompacted, UsualPartitioner Partitioner, bool IsExplicit);

@@ -114,7 +114,7 @@ public sealed record ProducerSettings
     public int BatchBytes { get; init; } = 512 << 10;
 
     /// <summary>
-    /// The partitioner for keyed records. If null, it is detected from a compacted topic's records, and other topics use murmur2.
+    /// The partitioner for keyed records. If null, <see cref="KeyPlacement"/> follows the topic.
     /// </summary>
     public UsualPartitioner? Partitioner { get; init; }
 

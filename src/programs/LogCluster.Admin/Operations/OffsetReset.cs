@@ -69,7 +69,9 @@ public sealed class OffsetReset(AdminClient admin, string group)
         var partitions = await SelectAsync(selected);
         var filter = new RecordFilter { Key = Encoding.UTF8.GetBytes(key) };
         var metadata = await admin.Cluster.DescribeAsync(partitions.Select(id => id.Topic).Distinct(StringComparer.Ordinal));
-        var usual = metadata.Topics.Values.SelectMany(topic => RecordSearch.PartitionsOf(topic, filter.Key)).ToHashSet();
+        var usual = new HashSet<TopicPartition>();
+        foreach (var topic in metadata.Topics.Values)
+            usual.UnionWith(await RecordSearch.PartitionsOfAsync(admin, topic, filter.Key));
         var found = new Dictionary<TopicPartition, long>();
         foreach (var id in partitions.OrderByDescending(usual.Contains).TakeWhile(id => usual.Contains(id) || found.Count == 0))
         {

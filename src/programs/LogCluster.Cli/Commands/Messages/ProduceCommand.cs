@@ -242,9 +242,9 @@ internal sealed class ProduceOptions
         new Option<string?>("--partitioner")
         {
             Description =
-                "Partition keys like Java (murmur2) or librdkafka (crc32). Default: murmur2; "
+                "Partition keys like Java (murmur2), librdkafka (crc32) or Sarama (fnv1a). Default: the topic's key.partitioner; "
                 + "a compacted topic is searched for each key's partition.",
-        }.AcceptOnlyFromAmong("murmur2", "crc32");
+        }.AcceptOnlyFromAmong("murmur2", "crc32", "fnv1a");
 
     public Option<string?> Timestamp { get; } =
         Parameter.WithValue<string?>("--timestamp", "TIME", "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.");

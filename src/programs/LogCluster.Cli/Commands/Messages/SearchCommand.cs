@@ -74,7 +74,7 @@ internal sealed class SearchCommand
         var partitions =
             filter.Key is null || only is not null || context.Get(_everywhere) || await MayEncodeKeysAsync(context, name)
                 ? [.. await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)])]
-                : RecordSearch.PartitionsOf(topic, filter.Key);
+                : await RecordSearch.PartitionsOfAsync(context.Admin, topic, filter.Key);
         var search = await RecordSearch.OpenAsync(
             context.Admin,
             await context.Cluster.Leaders.WithoutLostAsync(partitions),
