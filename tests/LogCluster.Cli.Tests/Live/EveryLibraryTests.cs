@@ -169,6 +169,7 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         await Logctl.LinesAsync($"topics create {name} dlq.{name} --partitions 2 --config errors.deadletterqueue.group.enable=true");
         await Logctl.LinesAsync(
             $"config alter group/{name} --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=dlq.{name}"
+                + " --set share.retry.backoff.ms=100"
         );
         var jobs = Enumerable.Range(0, JobCount).Select(number => $"{number % 2}:{number}").ToList();
         using (

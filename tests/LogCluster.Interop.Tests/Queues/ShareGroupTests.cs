@@ -48,9 +48,9 @@ public sealed class ShareGroupTests
         var printed = new ConcurrentQueue<string>();
         await using var worker = new MemberProcess(printed.Enqueue, java, arguments);
 
-        Assert.Equal(["poison", "busy"], await Task.Run(() => StockClient.Values(node.Bootstrap, "dlq.jobs", 2)));
-        // Another thread reads the worker's output, so the last line may arrive after the dead letter.
-        await Wait.UntilAsync(() => printed.Count >= 7, () => string.Join('\n', printed));
+        // The backoffs take 15 seconds.
+        await Wait.UntilAsync(() => printed.Count >= 7, () => string.Join('\n', printed), timeout: Wait.LongTimeout);
+        Assert.Equal(["poison", "busy"], await Task.Run(() => StockClient.Values(node.Bootstrap, "dlq.jobs.workers.auto", 2)));
         Assert.Equal(
             [
                 "busy, attempt 1",

@@ -22,7 +22,9 @@ public sealed class KafkaTablesTests
     public void Every_default_that_is_listed_as_different_belongs_to_a_key()
     {
         Assert.NotEmpty(OwnDefaults);
-        Assert.All(OwnDefaults, key => Assert.NotNull(ConfigTable.Find(ConfigScope.Broker, key)));
+        Assert.All(OwnDefaults, key =>
+            Assert.NotNull(ConfigTable.Find(ConfigScope.Broker, key) ?? ConfigTable.Find(ConfigScope.Group, key))
+        );
     }
 
     [KafkaTablesFact]
