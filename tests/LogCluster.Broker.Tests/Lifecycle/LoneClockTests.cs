@@ -38,9 +38,9 @@ public sealed class LoneClockTests
     [Theory]
     [InlineData(30 * 24, false, false)]
     [InlineData(30 * 24, true, true)]
-    [InlineData(12, false, true)]
+    [InlineData(12, false, false)]
     [InlineData(12, true, true)]
-    public void After_an_hour_only_a_large_step_of_a_running_node_remains_untrusted(int hours, bool restarts, bool isAccepted)
+    public void After_an_hour_only_a_step_of_a_running_node_remains_untrusted(int hours, bool restarts, bool isAccepted)
     {
         using var trial = Jumped(TimeSpan.FromHours(hours), restarts);
         trial.Cluster.World.RunFor(TimeSpan.FromMinutes(58));
@@ -49,10 +49,12 @@ public sealed class LoneClockTests
         trial.Cluster.Run(async () => Assert.Equal(isAccepted, await IsDeletedAsync(trial)));
     }
 
-    [Fact]
-    public void A_restart_does_not_make_a_large_step_credible()
+    [Theory]
+    [InlineData(12)]
+    [InlineData(30 * 24)]
+    public void A_restart_does_not_make_a_step_credible(int hours)
     {
-        using var trial = Jumped(Month, restarts: false);
+        using var trial = Jumped(TimeSpan.FromHours(hours), restarts: false);
         for (var restart = 0; restart < 2; restart++)
         {
             trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));

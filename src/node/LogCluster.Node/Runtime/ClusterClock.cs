@@ -8,9 +8,9 @@ namespace LogCluster.Node.Runtime;
 /// <para>
 /// The cluster's time is kept as an offset from the monotonic clock, so every read detects a step of the wall clock. The offset is
 /// <em>assumed</em> at startup, and <em>confirmed</em> once most of the compared nodes share it, or after a short restart. The wall clock
-/// is trusted while it matches a confirmed offset. A lone node has no peers to confirm a new time, so it follows the monotonic clock until
-/// that time has lasted an hour (<see cref="ReviewAlone"/>), or an operator accepts it. That also applies after a longer
-/// restart, because downtime is indistinguishable from a clock that is ahead.
+/// is trusted while it matches a confirmed offset. A lone node has no peers to confirm a new time, so after a step it follows the
+/// monotonic clock until an operator accepts that time. After a longer restart, it also accepts a time that has lasted an hour
+/// (<see cref="ReviewAlone"/>), because downtime is indistinguishable from a clock that is ahead.
 /// </para>
 /// </summary>
 public sealed class ClusterClock(TimeProvider time)
@@ -23,7 +23,7 @@ public sealed class ClusterClock(TimeProvider time)
     /// <summary>The longest apparent downtime after which a restarted node trusts its clock without another node's confirmation.</summary>
     private const long DowntimeMsMax = TimeSpan.MillisecondsPerHour;
 
-    /// <summary>The longest plausible downtime or suspension of a lone node, such as a machine that is switched off overnight.</summary>
+    /// <summary>The longest plausible downtime of a lone node, such as a machine that is switched off overnight.</summary>
     private const long LoneJumpMsMax = TimeSpan.MillisecondsPerDay;
 
     /// <summary>How long a new time must last before a lone node accepts it. NTP corrects a wrong clock well within this period.</summary>
@@ -87,10 +87,10 @@ public sealed class ClusterClock(TimeProvider time)
     internal bool IsAssumed => !_estimate.IsConfirmed;
 
     /// <summary>Whether a lone node accepts its current wall clock time without an operator, once that time has lasted an hour.</summary>
-    internal bool AcceptsAfterProbation => (IsAssumed && !_estimate.FollowsRejectedStep) || Math.Abs(SkewMs) <= LoneJumpMsMax;
+    internal bool AcceptsAfterProbation => IsAssumed && !_estimate.FollowsRejectedStep;
 
     /// <summary>Whether a lone node's unconfirmed time is most likely the result of an ordinary downtime.</summary>
-    internal bool IsPlausibleDowntime => IsAssumed && SkewMs is > 0 and <= LoneJumpMsMax && IsAlone();
+    internal bool IsPlausibleDowntime => AcceptsAfterProbation && SkewMs is > 0 and <= LoneJumpMsMax && IsAlone();
 
     private long ClusterMs => time.MonotonicMs() + _estimate.OffsetMs;
 
@@ -194,7 +194,7 @@ public sealed class ClusterClock(TimeProvider time)
     /// <param name="DeliveryOffsetMs">A wall clock offset that delays and TTLs already follow, although deletions do not.</param>
     private sealed record Estimate(long OffsetMs, bool IsConfirmed, long? DeliveryOffsetMs = null)
     {
-        /// <summary>Whether the previous process stopped while its clock had jumped too far to be accepted automatically.</summary>
+        /// <summary>Whether the previous process stopped after a step of its clock that nobody had accepted.</summary>
         public bool FollowsRejectedStep { get; init; }
     }
 }
