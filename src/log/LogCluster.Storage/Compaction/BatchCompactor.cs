@@ -34,6 +34,8 @@ internal sealed class BatchCompactor(
     public ReadOnlyMemory<byte> Compact(ReadOnlyMemory<byte> batch, in RecordBatchView view, bool isObsolete, bool mustStay)
     {
         var header = view.Header;
+        if (!mustStay && RemovesAll(header))
+            return default;
         var isOver = IsOver(header);
         // An unlimited retention would overflow to a delete horizon in the past.
         var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs < long.MaxValue - wallClockMs;
@@ -43,6 +45,10 @@ internal sealed class BatchCompactor(
         // A tombstone whose key is not in the offset map has removed no older value, so it must not get a delete horizon yet (KAFKA-4529).
         var mayGetHorizon = !header.IsControl && lacksHorizon && header.LastOffset < rule.EndOffset;
         var retained = 0;
+        // A batch that is known to change is rebuilt in this pass, so that it is decompressed only once.
+        var isRebuilding = rule.CountRemoved(header) > 0;
+        if (isRebuilding)
+            BeginRebuild(header, needsHorizon: false);
         using (var records = new RecordReader(view))
         {
             while (records.MoveNext())
@@ -51,6 +57,8 @@ internal sealed class BatchCompactor(
                 {
                     retained++;
                     needsHorizon |= mayGetHorizon && records.Current.Value.IsNull;
+                    if (isRebuilding)
+                        _builder.Append(records.Current);
                 }
                 else if (isOver && (header.IsControl || (!dropsAll && Remains(records.Current, isOver: false))))
                 {
@@ -64,8 +72,13 @@ internal sealed class BatchCompactor(
 
         if (retained == 0 && !mustStay)
             return default;
+        if (isRebuilding && !needsHorizon)
+            return FinishRebuild(header);
         return retained == header.RecordCount && !needsHorizon ? batch : Rebuild(view, dropsAll, isOver, needsHorizon);
     }
+
+    /// <summary>Returns whether all records of a batch are known to be removed, so that it need not be decompressed.</summary>
+    public bool RemovesAll(in RecordBatchHeader batch) => batch.RecordCount > 0 && rule.CountRemoved(batch) == batch.RecordCount;
 
     /// <summary>Returns whether a batch must be retained even if all its records are removed.</summary>
     public bool MustStay(in RecordBatchHeader batch) => IsNewestOfProducer(batch) || rule.KeepsHeader(batch);
@@ -95,7 +108,19 @@ internal sealed class BatchCompactor(
 
     private ReadOnlyMemory<byte> Rebuild(in RecordBatchView view, bool dropsAll, bool isOver, bool needsHorizon)
     {
-        var header = view.Header;
+        BeginRebuild(view.Header, needsHorizon);
+        using var records = new RecordReader(view);
+        while (!dropsAll && records.MoveNext())
+        {
+            if (view.Header.IsControl || Remains(records.Current, isOver))
+                _builder.Append(records.Current);
+        }
+
+        return FinishRebuild(view.Header);
+    }
+
+    private void BeginRebuild(in RecordBatchHeader header, bool needsHorizon)
+    {
         _builder.Clear();
         _builder.BaseOffset = header.BaseOffset;
         _builder.LastOffset = header.LastOffset;
@@ -110,13 +135,10 @@ internal sealed class BatchCompactor(
         _builder.DeleteHorizonMs = needsHorizon ? wallClockMs + deleteRetentionMs : header.DeleteHorizonMs;
         if (header.TimestampType == TimestampType.LogAppendTime)
             _builder.LogAppendTimeMs = header.MaxTimestampMs;
-        using var records = new RecordReader(view);
-        while (!dropsAll && records.MoveNext())
-        {
-            if (header.IsControl || Remains(records.Current, isOver))
-                _builder.Append(records.Current);
-        }
+    }
 
+    private ReadOnlyMemory<byte> FinishRebuild(in RecordBatchHeader header)
+    {
         if (_builder.IsEmpty)
         {
             // An empty batch needs no compression, but its timestamp still gives the age of the producer state.

@@ -85,6 +85,20 @@ internal sealed unsafe class LatestOffsets : ICompactionRule, IDisposable
     public bool Keeps(in RecordView record, bool isOver) =>
         !record.Key.IsNull && !IsSuperseded(record) && (!record.Value.IsNull || !isOver);
 
+    public int CountRemoved(in RecordBatchHeader batch)
+    {
+        if (
+            batch.IsControl
+            || batch.LastOffset >= EndOffset
+            || (BitOf(batch.BaseOffset), BitOf(batch.LastOffset)) is not ({ } first, { } last)
+        )
+            return 0;
+        var count = 0;
+        for (var bit = first; bit <= last; bit++)
+            count += _superseded[bit] ? 1 : 0;
+        return count;
+    }
+
     private bool IsSuperseded(in RecordView record) =>
         BitOf(record.Offset) is { } bit ? _superseded[bit] : record.Offset < Find(_hash.Compute(record.Key.Span)).NextOffset - 1;
 

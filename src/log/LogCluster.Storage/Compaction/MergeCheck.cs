@@ -49,6 +49,8 @@ internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTran
 
     private bool MayGo(in RecordBatchView batch, bool isObsolete)
     {
+        if (rules.RemovesAll(batch.Header))
+            return !rules.MustStay(batch.Header);
         using var records = new RecordReader(batch);
         while (records.MoveNext())
         {
