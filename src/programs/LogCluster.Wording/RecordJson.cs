@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
 using LogCluster.Admin.Amqp;
@@ -113,7 +114,8 @@ public static class RecordJson
         }
         else if (IsText(value.Span))
         {
-            json.WriteStringValue(value.Span);
+            if (!TryWritePlainText(json, value.Span))
+                json.WriteStringValue(value.Span);
         }
         else if (bytes == BytesInJson.Text)
         {
@@ -125,6 +127,34 @@ public static class RecordJson
             json.WriteBase64String("base64", value.Span);
             json.WriteEndObject();
         }
+    }
+
+    /// <summary>
+    /// Writes short printable ASCII text, in which only quotes and backslashes need escapes. The writer's own encoder is several times
+    /// slower after its first escape, and values that are JSON have many.
+    /// </summary>
+    private static bool TryWritePlainText(Utf8JsonWriter json, ReadOnlySpan<byte> text)
+    {
+        const int BytesMax = 16 << 10;
+        var options = json.Options;
+        if (text.Length > BytesMax || options.Indented || options.Encoder != JavaScriptEncoder.UnsafeRelaxedJsonEscaping)
+            return false;
+        if (text.ContainsAnyExceptInRange((byte)' ', (byte)'~'))
+            return false;
+        Span<byte> quoted = stackalloc byte[(2 * text.Length) + 2];
+        var length = 0;
+        quoted[length++] = (byte)'"';
+        foreach (var character in text)
+        {
+            // Without a branch, which would be mispredicted at every quote.
+            quoted[length] = (byte)'\\';
+            length += (character == '"' ? 1 : 0) + (character == '\\' ? 1 : 0);
+            quoted[length++] = character;
+        }
+
+        quoted[length++] = (byte)'"';
+        json.WriteRawValue(quoted[..length], skipInputValidation: true);
+        return true;
     }
 
     /// <summary>Returns whether the bytes are valid UTF-8 without control characters other than tabs and line endings.</summary>
