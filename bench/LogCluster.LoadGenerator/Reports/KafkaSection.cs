@@ -103,6 +103,7 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
         foreach (var load in ReplicatedLoads)
         {
             await Task.WhenAll(load.CreateTopicAsync(own), load.CreateTopicAsync(kafka));
+            await WarmUpUntilSteadyAsync(load, kafka);
             rows.AddRange(
                 await comparison.MeasureAsync(
                     load.MeasureCpuAsync,
@@ -113,6 +114,15 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
         }
 
         return rows;
+    }
+
+    /// <summary>Runs a load until five rounds in a row have lowered its CPU time per request by less than 5 %.</summary>
+    private async Task WarmUpUntilSteadyAsync(RequestCostSuite.Load load, KafkaCluster kafka)
+    {
+        const int SteadyRounds = 5;
+        List<double> costs = [];
+        while (costs.Count <= SteadyRounds || costs[^SteadyRounds..].Min() < 0.95 * costs[..^SteadyRounds].Min())
+            costs.Add((await load.MeasureCpuAsync(kafka, options.RoundTime)).CpuMicroseconds);
     }
 
     /// <summary>Each broker is measured once, because formatting and starting Kafka takes longer than most workloads.</summary>
