@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
+#include <linux/aio_abi.h>
 #include <pthread.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -80,13 +81,17 @@ static void note_flushed(const char *path, int64_t size) {
   pthread_mutex_unlock(&noting);
 }
 
+static void note_flushed_descriptor(int fd, int64_t size) {
+  char path[32];
+  snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+  note_flushed(path, size);
+}
+
 static int flush(int fd, long call) {
   struct stat before;
-  char path[32];
   int known = is_file(fd, &before);
   if (disk_fault() || syscall(call, fd)) return -1;
-  snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-  if (known) note_flushed(path, before.st_size);
+  if (known) note_flushed_descriptor(fd, before.st_size);
   return 0;
 }
 
@@ -125,9 +130,30 @@ int syncfs(int fd) {
   return result;
 }
 
-/* The journal's direct writes are durable when they complete, so they only stall or fail. */
+/* The size of each file when its asynchronous flush was submitted, by the request's data field. The same thread collects the results. */
+#define FLUSHES_MAX 32
+static __thread struct { int fd; int64_t size; } submitted[FLUSHES_MAX];
+static __thread int awaits_flushes;
+
+/* The journal's direct writes are durable when they complete, so they only stall or fail. Asynchronous flushes are also noted. */
 static long raw_call(long number, long first, long second, long third, long fourth, long fifth) {
-  return number == SYS_io_submit && disk_fault() ? -1 : syscall(number, first, second, third, fourth, fifth);
+  if (number == SYS_io_submit) {
+    if (disk_fault()) return -1;
+    struct iocb **requests = (struct iocb **)third;
+    struct stat before;
+    for (long i = 0; i < second; i++)
+      if (requests[i]->aio_lio_opcode == IOCB_CMD_FDSYNC && requests[i]->aio_data < FLUSHES_MAX && is_file(requests[i]->aio_fildes, &before)) {
+        submitted[requests[i]->aio_data].fd = requests[i]->aio_fildes;
+        submitted[requests[i]->aio_data].size = before.st_size;
+      }
+  }
+  long result = syscall(number, first, second, third, fourth, fifth);
+  if (number == SYS_io_submit && result > 0 && (*(struct iocb **)third)->aio_lio_opcode == IOCB_CMD_FDSYNC) awaits_flushes = (int)result;
+  for (long i = 0; number == SYS_io_getevents && awaits_flushes > 0 && i < result; i++, awaits_flushes--) {
+    struct io_event *done = (struct io_event *)fourth + i;
+    if (done->res == 0) note_flushed_descriptor(submitted[done->data].fd, submitted[done->data].size);
+  }
+  return result;
 }
 
 /* Managed code looks these up in libc itself. */

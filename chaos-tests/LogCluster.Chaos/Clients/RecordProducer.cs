@@ -12,11 +12,18 @@ internal sealed class RecordProducer : IAsyncDisposable
     /// <summary>librdkafka has five requests in flight for each partition, and uses a whole core while a sixth one waits.</summary>
     private const int UnansweredMaxPerPartition = 5;
 
+    /// <summary>With bursts, the first records of each cycle are large enough to bypass the journal, and are sent together.</summary>
+    private const int BurstRecords = 6,
+        CycleRecords = 47;
+
+    private static readonly byte[] Padding = new byte[200_000];
+
     private readonly string _bootstrap;
     private readonly HistoryWriter _history;
     private readonly ProducerStarted _self;
     private readonly TopicPartition[] _partitions;
     private readonly TimeSpan _pace;
+    private readonly bool _hasBursts;
     private readonly SemaphoreSlim _room;
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
@@ -28,10 +35,11 @@ internal sealed class RecordProducer : IAsyncDisposable
         Acks acks,
         bool isIdempotent,
         TimeSpan pace,
-        params TopicPartition[] partitions
+        TopicPartition[] partitions,
+        bool hasBursts = false
     )
     {
-        (_bootstrap, _history, _partitions, _pace) = (bootstrap, history, partitions, pace);
+        (_bootstrap, _history, _partitions, _pace, _hasBursts) = (bootstrap, history, partitions, pace, hasBursts);
         _self = new ProducerStarted(name, (int)acks, isIdempotent);
         _room = new SemaphoreSlim(UnansweredMaxPerPartition * partitions.Length);
         history.Add(_self);
@@ -54,25 +62,36 @@ internal sealed class RecordProducer : IAsyncDisposable
             var (value, startMs) = (new RecordId(_self.Client, number, record).ToString(), HistoryWriter.NowMs);
             var partition = _partitions[record % _partitions.Length];
             var key = partition.Topic == Workload.Compacted ? $"{record % Workload.Keys}" : null;
-            producer.Produce(partition, new() { Key = key, Value = value }, report =>
-            {
-                _room.Release();
-                _history.Add(
-                    new Produced(
-                        _self.Client,
-                        NameOf(report.TopicPartition),
-                        value,
-                        startMs,
-                        HistoryWriter.NowMs,
-                        OutcomeOf(report),
-                        report.Offset.IsSpecial ? null : report.Offset.Value,
-                        Key: key
-                    )
-                );
-                if (_self.IsIdempotent && report.Error.IsError)
-                    Volatile.Write(ref hasFailed, true);
-            });
-            await RealTime.PassAsync(_pace);
+            var isLarge = _hasBursts && record % CycleRecords < BurstRecords;
+            producer.Produce(
+                partition,
+                new()
+                {
+                    Key = key,
+                    Value = value,
+                    Headers = isLarge ? new() { { "padding", Padding } } : null,
+                },
+                report =>
+                {
+                    _room.Release();
+                    _history.Add(
+                        new Produced(
+                            _self.Client,
+                            NameOf(report.TopicPartition),
+                            value,
+                            startMs,
+                            HistoryWriter.NowMs,
+                            OutcomeOf(report),
+                            report.Offset.IsSpecial ? null : report.Offset.Value,
+                            Key: key
+                        )
+                    );
+                    if (_self.IsIdempotent && report.Error.IsError)
+                        Volatile.Write(ref hasFailed, true);
+                }
+            );
+            if (!isLarge)
+                await RealTime.PassAsync(_pace);
         }
 
         producer.Flush(Wait.DefaultTimeout);

@@ -73,15 +73,15 @@ internal sealed class Workload : IAsyncDisposable
                     })
             );
         await cluster.AwaitServiceAsync();
-        var workload = new Workload(history);
+        var (workload, hasBursts) = (new Workload(history), cluster.LoopDisks.Count > 0);
         history.Add(new ReaderStarted(Group, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
         history.Add(new ReaderStarted(ConsumerGroup, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
         workload._producers.AddRange([
             new RecordProducer(bootstrap, history, "idempotent", Acks.All, isIdempotent: true, Pace, Of(Ordered)),
             new RecordProducer(bootstrap, history, "acks-1", Acks.Leader, isIdempotent: false, SlowPace, Of(LeaderOnly)),
             new RecordProducer(bootstrap, history, "acks-0", Acks.None, isIdempotent: false, SlowPace, Of(Unacknowledged)),
-            new RecordProducer(bootstrap, history, "many-topics", Acks.All, isIdempotent: true, SlowPace, [.. ManyPartitions]),
-            new RecordProducer(bootstrap, history, "keyed", Acks.All, isIdempotent: true, SlowPace, new TopicPartition(Compacted, 0)),
+            new RecordProducer(bootstrap, history, "many-topics", Acks.All, isIdempotent: true, SlowPace, [.. ManyPartitions], hasBursts),
+            new RecordProducer(bootstrap, history, "keyed", Acks.All, isIdempotent: true, SlowPace, [new(Compacted, 0)]),
             ScriptClient.Producer(bootstrap, history, Scripted, Partitions),
             new TransactionalCopier(bootstrap, history, Ordered, Copied).Start(),
             new Bystander(bootstrap, Fleeting),

@@ -33,6 +33,21 @@ public sealed class LostTailTests
     }
 
     [Fact]
+    public void A_lost_tail_is_noticed_before_a_checkpoint_covers_it()
+    {
+        using var trial = Crash("group");
+        foreach (var checkpoint in (string[])["replication-offset-checkpoint", "recovery-point-offset-checkpoint"])
+            trial.Cluster.Machine(2).Disk.DeleteFile($"/data/{checkpoint}");
+        LoseTail(trial);
+        trial.Cluster.Start(2);
+        Assert.Equal(-1, LeaderAfter(trial, seconds: 20));
+
+        trial.Cluster.Start(3);
+        trial.Cluster.Run(() => trial.Cluster.UntilInSyncAsync(1, Trial.Topic, 2));
+        Assert.Equal(RecordCount, CountRecords(trial));
+    }
+
+    [Fact]
     public void A_replica_that_flushes_its_records_leads_again_at_once_after_a_power_failure()
     {
         using var trial = Crash("group", powerLoss: true);

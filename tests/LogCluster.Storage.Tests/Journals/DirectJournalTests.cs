@@ -90,6 +90,32 @@ public sealed class DirectJournalTests : IDisposable
         Assert.Equal((true, 100), (_directory.IsOffline, _log.Journal.AcknowledgeableOffset));
     }
 
+    [Theory]
+    [InlineData(2)]
+    [InlineData(40)]
+    public void Logs_with_large_batches_are_flushed_concurrently(int logCount)
+    {
+        var logs = AppendLargeBatches(logCount);
+        Assert.True(Journal.Bypass.TryFlush(TimeProvider.System));
+
+        Assert.All(logs, log => Assert.Equal(1, log.Journal.AcknowledgeableOffset));
+        Assert.InRange(_disk.ConcurrentCount, Math.Min(logCount, 8), logCount);
+    }
+
+    [Theory]
+    [InlineData(DiskFull.Code, false)]
+    [InlineData(5, true)]
+    public void A_failed_concurrent_flush_acknowledges_nothing_of_its_log(int error, bool isDeviceError)
+    {
+        var logs = AppendLargeBatches(3);
+        _disk.ConcurrentError = error;
+        Journal.Bypass.TryFlush(TimeProvider.System);
+
+        Assert.Equal((true, 0), (logs[0].IsFailed, logs[0].Journal.AcknowledgeableOffset));
+        Assert.Equal(isDeviceError, _directory.IsOffline);
+        Assert.True(isDeviceError || logs[1].Journal.AcknowledgeableOffset == 1);
+    }
+
     public void Dispose()
     {
         _directory.Dispose();
@@ -97,6 +123,15 @@ public sealed class DirectJournalTests : IDisposable
     }
 
     private LogDirectory Open() => LogDirectory.Open(new BoundedDisk(_disk, openFilesMax: 16), _root, new() { Config = Config });
+
+    private List<PartitionLog> AppendLargeBatches(int logCount)
+    {
+        var logs = Enumerable.Range(0, logCount).Select(i => _directory.GetOrCreate(new("large", i), new Uuid(2), Config, 0)).ToList();
+        _directory.MaintainJournal();
+        foreach (var log in logs)
+            Assert.True(log.AppendAsLeader(TestBatch.Of(1, new('x', 800_000)), TestLog.Epoch, AppendOrigin.Client, 0).Succeeded);
+        return logs;
+    }
 
     private void Append(int valueBytes = 10) =>
         Assert.True(_log.AppendAsLeader(TestBatch.Of(1, new('x', valueBytes)), TestLog.Epoch, AppendOrigin.Client, 0).Succeeded);
@@ -125,6 +160,18 @@ public sealed class DirectJournalTests : IDisposable
 
         /// <summary>The error number with which the next durable write of the journal fails.</summary>
         public int? Error { get; set; }
+
+        public int ConcurrentCount { get; private set; }
+
+        /// <summary>The error number with which the first file of a concurrent flush fails.</summary>
+        public int? ConcurrentError { get; set; }
+
+        public override IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files)
+        {
+            ConcurrentCount += files.Count;
+            var faults = base.FlushConcurrently(files);
+            return ConcurrentError is { } error ? [new("injected", error), .. faults.Skip(1)] : faults;
+        }
 
         public override IDiskFile Open(string path, DiskOpen mode) => new FaultyFile(this, base.Open(path, mode));
 

@@ -1,3 +1,4 @@
+using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests.Journals;
@@ -155,6 +156,33 @@ public sealed class JournalBypassTests
 
         _test.Sync();
         Assert.InRange(JournalBytes, 0, 1_000);
+    }
+
+    [Theory]
+    [InlineData(false, 2)]
+    [InlineData(true, 0)]
+    public void A_flush_mark_reveals_lost_batches_unless_they_were_truncated(bool truncates, long flushedEndOffset)
+    {
+        var bypass = _test.Directory.Journal.Bypass;
+        for (var i = 0; i < 2; i++)
+        {
+            _test.Append(_log, value: Large);
+            bypass.TryFlush(_clock);
+            _clock.NowMs += (long)Math.Max(0, bypass.AddFlushMarks(_clock).TotalMilliseconds);
+        }
+
+        Assert.Equal(Timeout.InfiniteTimeSpan, bypass.AddFlushMarks(_clock));
+        _test.Sync();
+        if (truncates)
+            _log.TruncateTo(0, TestBatch.StartMs);
+        using (var segment = _test.Disk.Open($"{_log.Directory}/00000000000000000000.log", DiskOpen.Existing))
+        {
+            segment.SetLength(0);
+            segment.Flush();
+        }
+
+        _test.CrashAndReopen();
+        Assert.Equal((0, flushedEndOffset), (_test.Log().LogEndOffset, _test.Log().RecoveryReport.FlushedEndOffset));
     }
 
     private void FlushWhile(Action meanwhile)

@@ -123,6 +123,7 @@ public sealed class JournalCrashTests
                 case 6 or 7:
                     _directory!.MaintainJournal();
                     _directory.Journal.Bypass.TryFlush(new HandClock());
+                    _directory.Journal.Bypass.AddFlushMarks(new HandClock { NowMs = _nowMs * 10 });
                     // A crash fails the log that it interrupts, and the maintenance continues with the others.
                     if (_logs.Any(each => each.Log!.IsFailed))
                         throw new SimulatedDiskCrashException();

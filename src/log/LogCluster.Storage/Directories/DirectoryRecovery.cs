@@ -60,6 +60,7 @@ internal sealed class DirectoryRecovery(
         IsIncomplete |= directory.Checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
         LowerCheckpoints();
         ReplayJournal();
+        IsIncomplete |= directory.Current.Values.Any(log => log.LogEndOffset < log.RecoveryReport.FlushedEndOffset);
     }
 
     /// <summary>

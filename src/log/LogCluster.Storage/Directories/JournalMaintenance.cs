@@ -5,8 +5,14 @@ namespace LogCluster.Storage.Directories;
 /// <summary>Flushes logs at the journal's request, and removes obsolete journal files.</summary>
 internal static class JournalMaintenance
 {
-    /// <summary>The maximum number of logs to flush individually. For more logs, flushing the whole file system is faster.</summary>
-    private static int FlushedSinglyMax => Knob.Of(8);
+    /// <summary>
+    /// The maximum number of logs with new files to flush individually. For more, flushing the whole file system is faster, although it
+    /// also waits for all unflushed data of other topics and processes.
+    /// </summary>
+    private static int FlushedSinglyMax => Knob.Of(32);
+
+    /// <summary>The same limit for all logs, most of which need only a concurrent flush of their active segment.</summary>
+    private static int FlushedJointlyMax => 8 * FlushedSinglyMax;
 
     /// <inheritdoc cref="LogDirectory.MaintainJournal"/>
     public static TimeSpan Run(LogJournal journal, WatchedDisk disk, string directory, bool recycles)
@@ -33,14 +39,17 @@ internal static class JournalMaintenance
     private static IOException? Flush(List<PartitionLog> logs, WatchedDisk disk, string directory)
     {
         IOException? shortage = null;
+        var areMany = logs.Count > FlushedJointlyMax || logs.Count(log => log.Flusher.HasNewFiles) > FlushedSinglyMax;
         // Most of the work is done here. The second flush covers what the plans have beyond it.
-        var isWholeDisk = logs.Count > FlushedSinglyMax && TryFlushAll(disk, directory);
-        var plans = new List<(PartitionLog Log, FlushPlan Plan)>();
+        var isWholeDisk = areMany && TryFlushAll(disk, directory);
+        var plans = new List<(JournalLink Link, FlushPlan Plan)>();
         foreach (var log in logs)
-            UnlessUnusable(() => plans.Add((log, log.Flusher.BeginFlush())));
+            UnlessUnusable(() => plans.Add((log.Journal, log.Flusher.BeginFlush())));
         isWholeDisk = isWholeDisk && TryFlushAll(disk, directory);
-        foreach (var (log, plan) in plans)
-            UnlessUnusable(() => log.Flusher.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));
+        if (!isWholeDisk)
+            JointFlush.FlushActiveSegments(disk, directory, plans);
+        foreach (var (link, plan) in plans)
+            UnlessUnusable(() => link.Owner.Flusher.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));
         return shortage;
 
         // A log that fails, or is deleted meanwhile, does not keep others from being flushed. Its users notice that.

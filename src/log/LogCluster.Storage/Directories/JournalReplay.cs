@@ -28,6 +28,9 @@ internal sealed class JournalReplay(
     /// <summary>The end offsets of the logs whose last entry is lost.</summary>
     private readonly Dictionary<PartitionLog, long> _lostEnds = [];
 
+    /// <summary>The offset of each log's last flush mark, unless a truncation has voided it.</summary>
+    private readonly Dictionary<PartitionLog, long> _flushedEnds = [];
+
     /// <summary>The logs with valid entries whose partitions have no log in this directory.</summary>
     private readonly HashSet<ClosedLog> _removed = [];
     private long _nextFrame = 1;
@@ -47,6 +50,8 @@ internal sealed class JournalReplay(
         if (found.Count == 0)
             return JournalReport.Empty;
         Replay(found, lastPath: found[^1].Path);
+        foreach (var (log, end) in _flushedEnds)
+            log.RecoveryReport.FlushedEndOffset = Math.Max(log.RecoveryReport.FlushedEndOffset, end);
         journal.Adopt(_files, _nextFrame, _removed.OrderBy(log => log.Partition).ThenBy(log => log.TopicId));
         return new JournalReport(
             _pieces.Values.Count(pieces => pieces.Exists(piece => piece.IsRestored)),
@@ -115,11 +120,11 @@ internal sealed class JournalReplay(
             var closed = new ClosedLog(entry.Partition, entry.TopicId);
             if (unopened.Contains(entry.Partition))
                 file.Unopened.Add(closed);
-            else if (entry.End == 0)
+            else if (entry is { End: 0, IsFlushMark: false })
                 _removed.Remove(closed);
             else if (!entry.IsLost)
                 _removed.Add(closed);
-            file.Note(closed, new JournaledEnd(entry.End, entry.LengthBytes == 0));
+            file.Note(closed, new JournaledEnd(entry.End, entry is { LengthBytes: 0, IsFlushMark: false }));
             return;
         }
 
@@ -128,6 +133,14 @@ internal sealed class JournalReplay(
             return;
         if (!_pieces.TryGetValue(log, out var pieces))
             _pieces[log] = pieces = [];
+        if (entry.IsFlushMark)
+        {
+            _flushedEnds[log] = entry.End;
+            return;
+        }
+
+        if (entry.LengthBytes == 0 && _flushedEnds.GetValueOrDefault(log) > entry.From)
+            _flushedEnds.Remove(log);
         file.Note(log.Journal, new JournaledEnd(entry.End, entry.LengthBytes == 0));
         if (entry.IsLost)
         {

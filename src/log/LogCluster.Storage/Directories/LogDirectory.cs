@@ -41,7 +41,8 @@ public sealed class LogDirectory : IDisposable
         _disk = new WatchedDisk(disk, _ => observer?.OnFailed(this), () => observer?.OnFull(this), _shutdown.BeforeChange);
         _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer) { HasBucket = options.HasBucket };
         var journalBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(path) / 8);
-        Journal = new LogJournal(_disk, path, journalBytesMax, new Random(options.Random.Next()), options.Time, _disk.Fail);
+        var syncMarkers = new Random(options.Random.Next());
+        Journal = new(_disk, path, journalBytesMax, syncMarkers, options.Time, _disk.Fail, logs => JointFlush.Run(_disk, path, logs));
         Futures = new FutureLogs(_logs, Journal);
         Replacements = new ReplacementLogs(_logs, Futures);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);

@@ -5,8 +5,8 @@ namespace LogCluster.Storage.Disk;
 
 /// <summary>
 /// Performs durable writes without blocking a thread, one at a time. It submits each write with io_submit(2) to a file that is open with
-/// O_DIRECT and O_DSYNC, and the kernel signals its completion on an eventfd. Unlike io_uring, these calls are allowed in containers. Files
-/// use it through <see cref="IDiskFile.TryStartWrite"/>. Not thread-safe.
+/// O_DIRECT and O_DSYNC, and the kernel signals its completion on an eventfd. Files use it through
+/// <see cref="IDiskFile.TryStartWrite"/>. Not thread-safe.
 /// </summary>
 public sealed unsafe partial class DirectWriter : IDisposable
 {
@@ -24,16 +24,7 @@ public sealed unsafe partial class DirectWriter : IDisposable
     /// <summary>The statfs(2) types of ext4 and XFS. Other file systems reject direct I/O, or may complete it inside io_submit.</summary>
     private static readonly long[] AsynchronousFileSystems = [0xEF53, 0x58465342];
 
-    private static readonly Abi? Kernel = RuntimeInformation.ProcessArchitecture switch
-    {
-        _ when !OperatingSystem.IsLinux() => null,
-        Architecture.X64 => new(Setup: 206, Destroy: 207, GetEvents: 208, Submit: 209, DirectFlag: 0x4000),
-        Architecture.Arm64 => new(Setup: 0, Destroy: 1, GetEvents: 4, Submit: 2, DirectFlag: 0x10000),
-        _ => null,
-    };
-
-    private readonly Abi _abi;
-    private readonly nint _context;
+    private readonly AsyncIoContext _context;
     private readonly SafeFileHandle _completions;
     private byte* _buffer = (byte*)NativeMemory.AlignedAlloc(WriteBytesMax, BlockBytes);
 
@@ -43,7 +34,7 @@ public sealed unsafe partial class DirectWriter : IDisposable
     /// <summary>The bytes that the started write has written, or its negative error number; null while it is in flight.</summary>
     private long? _result;
 
-    private DirectWriter(Abi abi, nint context, SafeFileHandle completions) => (_abi, _context, _completions) = (abi, context, completions);
+    private DirectWriter(AsyncIoContext context, SafeFileHandle completions) => (_context, _completions) = (context, completions);
 
     /// <summary>The eventfd that is signaled after each write. Poll it edge-triggered, because nothing reads it.</summary>
     public int CompletionDescriptor => (int)_completions.DangerousGetHandle();
@@ -58,21 +49,20 @@ public sealed unsafe partial class DirectWriter : IDisposable
     internal static DirectWriter? TryCreate(string directory)
     {
         Span<long> fileSystem = stackalloc long[16];
-        if (Kernel is not { } abi || StatFileSystem(directory, fileSystem) != 0 || !AsynchronousFileSystems.Contains(fileSystem[0]))
+        if (!OperatingSystem.IsLinux() || StatFileSystem(directory, fileSystem) != 0 || !AsynchronousFileSystems.Contains(fileSystem[0]))
             return null;
-        nint context = 0;
-        if (SystemCall(abi.Setup, 1, (nint)(&context)) != 0)
+        if (AsyncIoContext.TryCreate(capacity: 1) is not { } context)
             return null;
         if (EventCreate(0, CloseOnExec) is >= 0 and var completions)
-            return new DirectWriter(abi, context, new SafeFileHandle(completions, ownsHandle: true));
-        _ = SystemCall(abi.Destroy, context);
+            return new DirectWriter(context, new SafeFileHandle(completions, ownsHandle: true));
+        context.Dispose();
         return null;
     }
 
     /// <summary>Opens a file for direct writes. Returns null after any error, which a buffered write then reports or avoids.</summary>
     internal SafeFileHandle? TryOpen(string path)
     {
-        if (PosixCalls.Open(path, WriteOnly | DataSync | _abi.DirectFlag | CloseOnExec) is >= 0 and var descriptor)
+        if (PosixCalls.Open(path, WriteOnly | DataSync | _context.DirectFlag | CloseOnExec) is >= 0 and var descriptor)
             return new SafeFileHandle(descriptor, ownsHandle: true);
         IsRejected = Marshal.GetLastPInvokeError() == InvalidArgument;
         return null;
@@ -83,18 +73,17 @@ public sealed unsafe partial class DirectWriter : IDisposable
     {
         Invariant.Check(_startedBytes == 0 && _buffer is not null && offset % BlockBytes == 0 && blocks.Length % BlockBytes == 0);
         blocks.CopyTo(new Span<byte>(_buffer, WriteBytesMax));
-        var write = new ControlBlock
+        var write = new AsyncIoRequest
         {
-            Operation = ControlBlock.Write,
+            Operation = AsyncIoRequest.Write,
             File = (int)file.DangerousGetHandle(),
             Buffer = _buffer,
             LengthBytes = blocks.Length,
             Offset = offset,
-            Flags = ControlBlock.SignalsEvent,
+            Flags = AsyncIoRequest.SignalsEvent,
             Event = CompletionDescriptor,
         };
-        var writes = &write;
-        if (SystemCall(_abi.Submit, _context, 1, (nint)(&writes)) == 1)
+        if (_context.Submit([write]) == 1)
         {
             (_startedBytes, _result) = (blocks.Length, null);
             return true;
@@ -121,20 +110,10 @@ public sealed unsafe partial class DirectWriter : IDisposable
     private bool TryCollect(bool mayWait)
     {
         Invariant.Check(_startedBytes > 0);
-        // A struct io_event, whose third word is the result, and a struct timespec of zero.
-        var completion = stackalloc long[4];
-        var noTime = stackalloc long[] { 0, 0 };
-        while (_result is null)
-        {
-            var count = SystemCall(_abi.GetEvents, _context, mayWait ? 1 : 0, 1, (nint)completion, mayWait ? 0 : (nint)noTime);
-            Invariant.Check(count >= 0 || Marshal.GetLastPInvokeError() == PosixCalls.Interrupted);
-            if (count == 1)
-                _result = completion[2];
-            else if (count == 0 && !mayWait)
-                return false;
-        }
-
-        return true;
+        Span<AsyncIoCompletion> completion = [default];
+        if (_result is null && _context.Collect(completion, mayWait) == 1)
+            _result = completion[0].Result;
+        return _result is not null;
     }
 
     /// <summary>Releases the kernel's context, which waits for a write in flight.</summary>
@@ -142,46 +121,15 @@ public sealed unsafe partial class DirectWriter : IDisposable
     {
         if (_buffer is null)
             return;
-        _ = SystemCall(_abi.Destroy, _context);
+        _context.Dispose();
         _completions.Dispose();
         NativeMemory.AlignedFree(_buffer);
         _buffer = null;
     }
-
-    /// <summary>syscall(2), because libc has no wrappers for the asynchronous I/O calls.</summary>
-    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
-    private static partial nint SystemCall(nint number, nint first, nint second = 0, nint third = 0, nint fourth = 0, nint fifth = 0);
 
     [LibraryImport("libc", EntryPoint = "statfs", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int StatFileSystem(string path, Span<long> words);
 
     [LibraryImport("libc", EntryPoint = "eventfd")]
     private static partial int EventCreate(uint count, int flags);
-
-    /// <summary>The system call numbers and the value of O_DIRECT, which differ between architectures.</summary>
-    private sealed record Abi(int Setup, int Destroy, int GetEvents, int Submit, int DirectFlag);
-
-    /// <summary>The kernel's <c>struct iocb</c>, in little-endian layout.</summary>
-    [StructLayout(LayoutKind.Sequential)]
-    private struct ControlBlock
-    {
-        /// <summary>IOCB_CMD_PWRITE.</summary>
-        public const short Write = 1;
-
-        /// <summary>IOCB_FLAG_RESFD.</summary>
-        public const int SignalsEvent = 1;
-
-        public long UserData;
-        public int Key;
-        public int WriteFlags;
-        public short Operation;
-        public short Priority;
-        public int File;
-        public byte* Buffer;
-        public long LengthBytes;
-        public long Offset;
-        public long Reserved;
-        public int Flags;
-        public int Event;
-    }
 }

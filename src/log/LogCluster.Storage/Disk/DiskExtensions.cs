@@ -161,4 +161,18 @@ public static class DiskExtensions
         using var file = disk.Open(path, DiskOpen.Existing);
         file.Flush();
     }
+
+    /// <summary>Flushes a file, and returns the error instead of throwing it; null after a success.</summary>
+    public static IOException? TryFlush(this IDiskFile file)
+    {
+        try
+        {
+            file.Flush();
+            return null;
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            return e as IOException ?? new(e.Message, e);
+        }
+    }
 }

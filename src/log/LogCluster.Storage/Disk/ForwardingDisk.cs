@@ -35,6 +35,8 @@ public abstract class ForwardingDisk(IDisk inner) : IDisk
 
     public virtual bool TryFlushAll(string directory) => inner.TryFlushAll(directory);
 
+    public virtual IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files) => inner.FlushConcurrently(files);
+
     public DirectWriter? TryCreateDirectWriter(string directory) => inner.TryCreateDirectWriter(directory);
 
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => inner.RunInParallel(jobs, threadsMax);

@@ -59,6 +59,12 @@ public interface IDisk
     /// </summary>
     bool TryFlushAll(string directory);
 
+    /// <summary>
+    /// Flushes several files of this disk, as <see cref="IDiskFile.Flush"/> does, and returns the error of each file or null. A real disk
+    /// flushes them concurrently.
+    /// </summary>
+    IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files) => [.. files.Select(file => file.TryFlush())];
+
     /// <summary>Creates a writer for <see cref="IDiskFile.TryStartWrite"/>; null if the directory does not support direct I/O.</summary>
     DirectWriter? TryCreateDirectWriter(string directory) => null;
 

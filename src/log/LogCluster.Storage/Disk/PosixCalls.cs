@@ -42,7 +42,10 @@ internal static partial class PosixCalls
     /// True if a sandbox or the file system does not support the last system call: EPERM, EACCES, EINVAL, ENOSYS or EOPNOTSUPP. The call
     /// did not reach the disk, so a fallback is safe.
     /// </summary>
-    public static bool WasUnsupported => Marshal.GetLastPInvokeError() is 1 or 13 or 22 or 38 or 95;
+    public static bool WasUnsupported => IsUnsupported(Marshal.GetLastPInvokeError());
+
+    /// <summary>Returns whether an error number is one of those in <see cref="WasUnsupported"/>.</summary>
+    public static bool IsUnsupported(int error) => error is 1 or 13 or 22 or 38 or 95;
 
     /// <summary>
     /// Returns a path's device and inode with stat(2), following links. Null if the path does not exist, or the system is not Linux.

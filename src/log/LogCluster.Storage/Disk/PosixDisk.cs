@@ -147,6 +147,9 @@ public sealed class PosixDisk : IDisk
         return PosixCalls.TryFlushFileSystem(directory);
     }
 
+    public IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files) =>
+        [.. files.Chunk(ConcurrentFlush.FilesMax).SelectMany(ConcurrentFlush.Run)];
+
     public DirectWriter? TryCreateDirectWriter(string directory) => DirectWriter.TryCreate(directory);
 
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)

@@ -67,6 +67,25 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         return isDone;
     }
 
+    public override IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files)
+    {
+        // Each file then reports that its directory is offline.
+        if (Fault is not null)
+            return [.. files.Select(file => file.TryFlush())];
+        _flushes.Begin();
+        try
+        {
+            var faults = Inner.FlushConcurrently(files);
+            foreach (var fault in faults.OfType<IOException>())
+                RecordFault(fault);
+            return faults;
+        }
+        finally
+        {
+            _flushes.End();
+        }
+    }
+
     private void BeforeChange(string path) => beforeChange?.Invoke(path);
 
     /// <summary>

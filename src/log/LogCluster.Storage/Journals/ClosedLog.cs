@@ -13,5 +13,5 @@ internal sealed record ClosedLog(TopicPartition Partition, Uuid? TopicId) : IJou
 
     void IJournaledLog.StartWriteBack() { }
 
-    bool IJournaledLog.TryFlush() => true;
+    void IJournaledLog.AddFlushMark() { }
 }

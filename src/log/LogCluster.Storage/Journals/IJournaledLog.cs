@@ -21,9 +21,6 @@ internal interface IJournaledLog
     /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>
     void StartWriteBack();
 
-    /// <summary>
-    /// Flushes the segments, unless the log has failed or is closed. Returns false if a file could not be opened or written, so the flush
-    /// must be retried. Called without any lock.
-    /// </summary>
-    bool TryFlush();
+    /// <summary>Adds a flush mark to the journal, unless the log has no entries by design. Called without any lock.</summary>
+    void AddFlushMark();
 }

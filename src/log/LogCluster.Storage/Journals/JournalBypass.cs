@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
@@ -10,8 +8,9 @@ namespace LogCluster.Storage.Journals;
 /// Bypassing saves a log's second write, and costs a flush. <see cref="BytesMin"/> is the size at which both take equally long, measured on
 /// this disk. The slower the disk writes, the smaller the appends that bypass the journal.
 /// </para>
+/// The journal gets a flush mark for these logs instead, by which crash recovery notices a segment that has lost flushed records.
 /// </summary>
-public sealed class JournalBypass(IDisk disk)
+public sealed class JournalBypass
 {
     private const double FlushMsMin = 0.2;
 
@@ -27,15 +26,15 @@ public sealed class JournalBypass(IDisk disk)
     /// <summary>The weight that the earlier frames retain in the measured throughput, per frame.</summary>
     private const double Decay = 0.95;
 
-    /// <summary>The number of concurrent flushes, which the file system and the disk can combine.</summary>
-    private const int ThreadsMax = 8;
+    /// <summary>The minimum time between flush marks, which limits their cost to 50 small writes per second.</summary>
+    private static readonly TimeSpan MarkInterval = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>
-    /// The flush latency from which logs are flushed concurrently. On a faster disk, the threads cost more than they save.
-    /// </summary>
-    private const double ConcurrentLatencyMsMin = 1;
-
+    private readonly LogsFlush _flush;
     private readonly Lock _lock = new();
+
+    /// <summary>The logs that were flushed since the last flush marks. Only the flushing loop uses this field and the next.</summary>
+    private readonly HashSet<IJournaledLog> _unmarked = [];
+    private long? _markedAt;
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;
 
@@ -44,11 +43,10 @@ public sealed class JournalBypass(IDisk disk)
     /// </summary>
     private double _flushMs = 0.3;
 
-    /// <summary>The duration of the fastest recent flushes, which a busy processor does not prolong.</summary>
-    private double _latencyMs = FlushMsMin;
-
     /// <summary>The size and the write time of the recent large frames. Until the first, they assume a common SSD.</summary>
     private (double Bytes, double Ms) _journaled = (400_000, 1);
+
+    internal JournalBypass(LogsFlush flush) => _flush = flush;
 
     /// <summary>The bytes per flush at which a log may bypass the journal.</summary>
     /// <remarks>The journal stores at half its throughput, because the segments write each byte again. A stale value is harmless.</remarks>
@@ -101,33 +99,37 @@ public sealed class JournalBypass(IDisk disk)
 
         if (logs.Count == 0)
             return true;
-        var postponed = new ConcurrentQueue<IJournaledLog>();
         var startedAt = time.GetTimestamp();
-        // The disk writes the other logs while this thread waits for the first.
-        foreach (var log in logs.Skip(1))
-            log.StartWriteBack();
-        var threadCount = _latencyMs >= ConcurrentLatencyMsMin ? ThreadsMax : 1;
-        disk.RunInParallel([.. logs.Select<IJournaledLog, Action>(log => () => Flush(log))], threadCount);
+        var postponed = _flush(logs);
         var flushMs = time.GetElapsedTime(startedAt).TotalMilliseconds / logs.Count;
         lock (_lock)
         {
             _flushMs = Math.Clamp(flushMs, Math.Max(FlushMsMin, _flushMs / 2), _flushMs * Math.Pow(1.02, logs.Count));
             _waiting.UnionWith(postponed);
+            _flushingCount = 0;
         }
 
-        return postponed.IsEmpty;
+        logs.ExceptWith(postponed);
+        _unmarked.UnionWith(logs);
+        foreach (var log in logs)
+            log.OnSynced();
+        return postponed.Count == 0;
+    }
 
-        void Flush(IJournaledLog log)
-        {
-            var flushStartedAt = time.GetTimestamp();
-            var isDone = log.TryFlush();
-            var latencyMs = time.GetElapsedTime(flushStartedAt).TotalMilliseconds;
-            lock (_lock)
-                (_flushingCount, _latencyMs) = (_flushingCount - 1, Math.Clamp(latencyMs, FlushMsMin, _latencyMs * 1.02));
-            if (isDone)
-                log.OnSynced();
-            else
-                postponed.Enqueue(log);
-        }
+    /// <summary>Adds the due flush marks to the journal. Returns the time until more are due, which may be infinite.</summary>
+    public TimeSpan AddFlushMarks(TimeProvider time)
+    {
+        if (_unmarked.Count == 0)
+            return Timeout.InfiniteTimeSpan;
+        if (_markedAt is { } markedAt && MarkInterval - time.GetElapsedTime(markedAt) is { TotalMilliseconds: >= 1 } pause)
+            return pause;
+        _markedAt = time.GetTimestamp();
+        foreach (var log in _unmarked)
+            log.AddFlushMark();
+        _unmarked.Clear();
+        return Timeout.InfiniteTimeSpan;
     }
 }
+
+/// <summary>Flushes the segments of several logs, and returns the logs whose flush must be retried.</summary>
+internal delegate List<IJournaledLog> LogsFlush(IReadOnlyCollection<IJournaledLog> logs);

@@ -7,7 +7,7 @@ namespace LogCluster.Storage.Journals;
 internal sealed class JournalCoverage(IDisk disk, string directory)
 {
     private readonly Lazy<ILookup<(TopicPartition, Uuid?), JournalEntry>> _entries = new(() =>
-        Read(disk, directory).Where(entry => !entry.IsLost).ToLookup(entry => (entry.Partition, (Uuid?)entry.TopicId))
+        Read(disk, directory).Where(entry => !entry.IsLost && !entry.IsFlushMark).ToLookup(entry => (entry.Partition, (Uuid?)entry.TopicId))
     );
 
     /// <summary>Returns whether the journal contains all batches of a log from one offset up to another, exclusive.</summary>

@@ -11,6 +11,12 @@ internal sealed class JournalFile(string path)
     private const int FrameDigits = 20;
     public const string Prefix = "journal-";
 
+    /// <summary>The number of frames over which the flush of one log adds no noticeable cost to a commit.</summary>
+    private const int FramesPerLogFlush = 64;
+
+    /// <summary>The same for starting a file, which blocks the commits.</summary>
+    private const int FramesPerFile = 1_024;
+
     private readonly Dictionary<IJournaledLog, long> _ends = [];
 
     public string Path => path;
@@ -33,6 +39,15 @@ internal sealed class JournalFile(string path)
     /// <summary>The logs that still depend on this file for durability. They may have been truncated since it was written.</summary>
     public IEnumerable<IJournaledLog> Unflushed =>
         _ends.Where(end => !end.Key.IsClosed && end.Key.RecoveryPoint < Math.Min(end.Value, end.Key.LogEndOffset)).Select(end => end.Key);
+
+    /// <summary>The number of frames that this process has written to the file.</summary>
+    public int FrameCount { get; set; }
+
+    /// <summary>Whether flushing its logs is so cheap that the file should be recycled before another is created.</summary>
+    public bool IsWorthRecycling => FrameCount >= FramesPerLogFlush * _ends.Count;
+
+    /// <summary>The factor by which the file would have to grow, or could shrink, to be just worth starting and recycling.</summary>
+    public double WantedGrowth => Math.Max(FramesPerFile, 2.0 * FramesPerLogFlush * _ends.Count) / Math.Max(1, FrameCount);
 
     public IEnumerable<IJournaledLog> Logs => _ends.Keys;
 

@@ -6,7 +6,8 @@ namespace LogCluster.Storage.Journals;
 /// <summary>
 /// The on-disk unit of the journal: the entries that one flush makes durable. The header contains a sync marker, the frame number, the
 /// length and a CRC-32C of the rest. Each entry contains a log's previous end offset and the batches appended there; an entry without
-/// batches is a truncation. An entry without a topic pads the frame to whole blocks. Requires the journal's locks.
+/// batches is a truncation. An entry without a topic pads the frame to whole blocks. A <em>flush mark</em> states that a log's segments are
+/// durable up to an offset. Its topic has a prefix that no topic name contains, so every release can skip it. Requires the journal's locks.
 /// </summary>
 internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisposable
 {
@@ -19,6 +20,8 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
     /// <summary>The size of an entry with an empty topic name and no batches.</summary>
     public const int EntryBytesMin = 42;
 
+    private const char FlushMarkPrefix = '/';
+
     private static readonly byte[] Zeros = new byte[DirectWriter.BlockBytes];
 
     private readonly Dictionary<IJournaledLog, JournaledEnd> _ends = [];
@@ -26,11 +29,11 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
 
     public long Number => number;
 
-    public bool IsEmpty => _ends.Count == 0;
+    public bool IsEmpty => _bytes is null;
 
     public int SizeBytes => _bytes?.Position ?? 0;
 
-    /// <summary>The logs with entries in this frame, each with its end offset after its last entry.</summary>
+    /// <summary>The logs with appends or truncations in this frame, each with its end offset after its last entry.</summary>
     public IReadOnlyDictionary<IJournaledLog, JournaledEnd> Ends => _ends;
 
     /// <summary>Adds an entry for a log's append or truncation to this frame.</summary>
@@ -38,6 +41,15 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
         Invariant.Check(batches.IsEmpty ? from == end : from < end);
+        Write(log.Partition.Topic, log, from, end, batches);
+        _ends[log] = new JournaledEnd(end, batches.IsEmpty || (_ends.TryGetValue(log, out var known) && known.IsTruncated));
+    }
+
+    /// <summary>Adds a flush mark for a log's recovery point to this frame.</summary>
+    public void AddFlushMark(IJournaledLog log, long offset) => Write(FlushMarkPrefix + log.Partition.Topic, log, offset, offset, []);
+
+    private void Write(string topic, IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
+    {
         if (_bytes is null)
         {
             _bytes = new WireWriter(capacityBytes);
@@ -46,13 +58,12 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
             _bytes.WriteInt64(0);
         }
 
-        _bytes.WriteString(log.Partition.Topic);
+        _bytes.WriteString(topic);
         _bytes.WriteInt32(log.Partition.Partition);
         _bytes.WriteUuid(log.TopicId ?? Uuid.Zero);
         _bytes.WriteInt64(from);
         _bytes.WriteInt64(end);
         _bytes.WriteBytes(batches);
-        _ends[log] = new JournaledEnd(end, batches.IsEmpty || (_ends.TryGetValue(log, out var known) && known.IsTruncated));
     }
 
     /// <summary>
@@ -104,7 +115,8 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
         var reader = new WireReader(frame[HeaderBytes..]);
         while (reader.Remaining > 0)
         {
-            var partition = new TopicPartition(reader.ReadString(), reader.ReadInt32());
+            var topic = reader.ReadString();
+            var partition = new TopicPartition(topic.TrimStart(FlushMarkPrefix), reader.ReadInt32());
             var (topicId, from, end) = (reader.ReadUuid(), reader.ReadInt64(), reader.ReadInt64());
             var batches = reader.ReadBytes();
             if (reader.Failed || partition.Topic.Length == 0)
@@ -114,6 +126,7 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
                 new JournalEntry(partition, topicId, from, end, HeaderBytes + reader.Position - batches.Length, batches.Length)
                 {
                     Epoch = isBatch ? first.LeaderEpoch : LeaderEpoch.None,
+                    IsFlushMark = topic.StartsWith(FlushMarkPrefix),
                 }
             );
         }
@@ -129,7 +142,8 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
 internal readonly record struct JournaledEnd(long Offset, bool IsTruncated);
 
 /// <summary>
-/// A journal entry: an append that advanced a log's end offset from <paramref name="From"/> to <paramref name="End"/>, or a truncation.
+/// A journal entry: an append that advanced a log's end offset from <paramref name="From"/> to <paramref name="End"/>, a truncation, or a
+/// flush mark.
 /// </summary>
 /// <param name="Position">The byte position of the batches in the journal file.</param>
 /// <param name="LengthBytes">The size of the batches; 0 for a truncation.</param>
@@ -143,4 +157,7 @@ internal readonly record struct JournalEntry(TopicPartition Partition, Uuid Topi
 
     /// <summary>Whether the entry is from a frame beyond repair. It then only shows that its log has reached <see cref="End"/>.</summary>
     public bool IsLost { get; init; }
+
+    /// <summary>Whether the entry only states that the log's segments were flushed up to <see cref="End"/>.</summary>
+    public bool IsFlushMark { get; init; }
 }

@@ -15,7 +15,7 @@ internal sealed class JournalWriter(IDisk disk, string directory, long fileBytes
     private const int FileBytesMin = 1 << 20;
 
     /// <summary>
-    /// Files are sized to last about this long, so that a quiet node has a small journal and a busy one rarely flushes logs.
+    /// Files are sized to last at most about this long, so that a quiet node has a small journal.
     /// </summary>
     private const int FileLifetimeMs = 30_000;
 
@@ -125,7 +125,8 @@ internal sealed class JournalWriter(IDisk disk, string directory, long fileBytes
     }
 
     /// <summary>Completes the current file, and continues in a recycled or new one. Returns its path.</summary>
-    public string StartFile(long firstFrame)
+    /// <param name="growth">The size of the next file relative to the current one, unless a smaller file lasts long enough.</param>
+    public string StartFile(long firstFrame, double growth)
     {
         Invariant.Check(!HasStarted);
         // Only the last file may have a torn end.
@@ -141,16 +142,16 @@ internal sealed class JournalWriter(IDisk disk, string directory, long fileBytes
         var file = disk.Open(path, _isNextRecycled ? DiskOpen.Existing : DiskOpen.CreateNew);
         _isNextRecycled = false;
         if (_file is not null)
-            AdaptLimit();
+            AdaptLimit(growth);
         _file?.Dispose();
         (_syncMarker, _nextSyncMarker) = (_nextSyncMarker, markers.Next(1, int.MaxValue));
         (_file, _startedMs, _position, _writtenEnd, _zerosDueAt) = (file, time.MonotonicMs(), 0, file.Length, 0);
         return path;
     }
 
-    private void AdaptLimit()
+    private void AdaptLimit(double growth)
     {
-        var factor = Math.Min(GrowthMax, (double)FileLifetimeMs / Math.Max(1, time.MonotonicMs() - _startedMs));
+        var factor = Math.Min(Math.Min(GrowthMax, growth), (double)FileLifetimeMs / Math.Max(1, time.MonotonicMs() - _startedMs));
         _limitBytes = Math.Min(fileBytesMax, Math.Max(FileBytesMin, (long)(_limitBytes * factor)));
     }
 

@@ -61,10 +61,19 @@ public sealed class LogJournal : IDisposable
     /// <param name="failed">
     /// Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.
     /// </param>
-    internal LogJournal(IDisk disk, string directory, long bytesMax, Random syncMarkers, TimeProvider time, Action<IOException> failed)
+    /// <param name="flushLogs">Flushes the logs that bypass the journal.</param>
+    internal LogJournal(
+        IDisk disk,
+        string directory,
+        long bytesMax,
+        Random syncMarkers,
+        TimeProvider time,
+        Action<IOException> failed,
+        LogsFlush flushLogs
+    )
     {
         (_disk, _directory, _failed, _next) = (disk, directory, failed, new JournalFrame(1));
-        (_time, Bypass) = (time, new JournalBypass(disk));
+        (_time, Bypass) = (time, new JournalBypass(flushLogs));
         Spares = new SpareFiles(disk, directory, _time);
         _writer = new JournalWriter(disk, directory, bytesMax / FilesMax, Spares, syncMarkers, _time);
     }
@@ -112,6 +121,14 @@ public sealed class LogJournal : IDisposable
         if (frame.SizeBytes > FrameBytesMax)
             TrySync();
         return frame.Number;
+    }
+
+    /// <summary>Adds a flush mark, which nothing waits for. Requires the log's lock, so that it precedes a later truncation.</summary>
+    internal void AddFlushMark(IJournaledLog log)
+    {
+        lock (_adding)
+            _next.AddFlushMark(log, log.RecoveryPoint);
+        EntryAdded?.Invoke();
     }
 
     /// <summary>
@@ -235,7 +252,10 @@ public sealed class LogJournal : IDisposable
         {
             if (!_writer.HasRoomFor(frame))
             {
-                var file = new JournalFile(_writer.StartFile(frame.Number));
+                double growth;
+                lock (_files)
+                    growth = _files is [.., var last] ? last.WantedGrowth : 1;
+                var file = new JournalFile(_writer.StartFile(frame.Number, growth));
                 lock (_files)
                     _files.Add(file);
                 MaintenanceDue?.Invoke();
@@ -274,6 +294,7 @@ public sealed class LogJournal : IDisposable
     {
         lock (_files)
         {
+            _files[^1].FrameCount++;
             foreach (var (log, end) in frame.Ends)
                 _files[^1].Note(log, end);
         }
@@ -371,7 +392,8 @@ public sealed class LogJournal : IDisposable
     }
 
     /// <summary>
-    /// Returns the logs to flush now: newly joined logs, and those with entries in files that predate startup or exceed the size limit.
+    /// Returns the logs to flush now: newly joined logs, and those with entries in files that predate startup, exceed the size limit, or
+    /// are worth recycling.
     /// </summary>
     internal IReadOnlyCollection<IJournaledLog> TakeUnflushed()
     {
@@ -385,6 +407,8 @@ public sealed class LogJournal : IDisposable
         lock (_files)
         {
             foreach (var file in _files.Take(_files.Count > FilesMax ? _files.Count - (FilesMax / 2) : _files.Count(file => file.IsOld)))
+                logs.UnionWith(file.Unflushed);
+            foreach (var file in _files.SkipLast(1).Where(file => file.IsWorthRecycling))
                 logs.UnionWith(file.Unflushed);
         }
 

@@ -136,6 +136,9 @@ internal sealed class LogSegment
         }
     }
 
+    /// <summary><see cref="File"/> if it was opened; otherwise null.</summary>
+    public IDiskFile? OpenedFile => Volatile.Read(ref _file);
+
     public SegmentFile NameOf(string extension) => new(_directory, BaseOffset, extension + _suffix);
 
     /// <summary>
@@ -358,6 +361,12 @@ internal sealed class LogSegment
     public void Flush(bool isSealed)
     {
         File.Flush();
+        FlushIndexes(isSealed);
+    }
+
+    /// <summary>Flushes the indexes that <see cref="Flush"/> includes.</summary>
+    public void FlushIndexes(bool isSealed)
+    {
         if (Transactions is { Exists: true, HasUnwritten: false })
             FlushIndex(Transactions.Path);
         if (!isSealed)

@@ -41,9 +41,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         Journal.Bypass.FlushDue = _bypasses.Set;
         Journal.MaintenanceDue = _maintenanceDue.Set;
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, Sync));
-        _ = runtime.Loops.RunAsync("journal bypass", () =>
-            RunAsync(_bypasses, () => Journal.Bypass.TryFlush(runtime.Time) ? Timeout.InfiniteTimeSpan : FullInterval)
-        );
+        _ = runtime.Loops.RunAsync("journal bypass", () => RunAsync(_bypasses, Bypass));
         _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_maintenanceDue, directory.MaintainJournal));
     }
 
@@ -70,6 +68,13 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         var hasRoom = Journal.TrySyncDirectly() || Journal.TrySync();
         Journal.Notify();
         return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;
+    }
+
+    private TimeSpan Bypass()
+    {
+        var isDone = Journal.Bypass.TryFlush(runtime.Time);
+        var pause = Journal.Bypass.AddFlushMarks(runtime.Time);
+        return isDone ? pause : FullInterval;
     }
 
     /// <summary>

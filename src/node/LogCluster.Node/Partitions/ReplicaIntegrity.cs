@@ -19,6 +19,7 @@ public static class ReplicaIntegrity
         && !partition.Faults.NeedsRepair
         && partition.Log.LogEndOffset >= directory.HighWatermarks.GetValueOrDefault(partition.TopicPartition)
         && partition.Log.LogEndOffset >= partition.Log.RecoveryReport.TruncatedEndOffset
+        && partition.Log.LogEndOffset >= partition.Log.RecoveryReport.FlushedEndOffset
         && !partition.Log.RecoveryReport.IsMarkedIncomplete
         && directory.JournalReport is { DamagedFiles.Count: 0, Incomplete.Count: 0 }
         && directory is not { WasCleanlyClosed: true, PreviousBrokerEpoch: null };

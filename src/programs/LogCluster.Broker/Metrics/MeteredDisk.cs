@@ -21,6 +21,14 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : Forwarding
         return isDone;
     }
 
+    public override IReadOnlyList<IOException?> FlushConcurrently(IReadOnlyList<IDiskFile> files)
+    {
+        IReadOnlyList<IOException?> faults = [];
+        metrics.Measure(() => faults = Inner.FlushConcurrently(files));
+        metrics.CountErrors(faults.Count(fault => fault is not null));
+        return faults;
+    }
+
     private sealed class MeteredFile(IDiskFile file, FlushMetrics metrics) : ForwardingFile(file)
     {
         private long _writeStartedAt;
@@ -48,6 +56,8 @@ internal sealed class FlushMetrics(Meter meter, TimeProvider time)
     private readonly Counter<long> _failed = meter.CreateCounter<long>("logcluster.disk.flush.errors", null, "Flushes that failed.");
 
     public long Now => time.GetTimestamp();
+
+    public void CountErrors(int count) => _failed.Add(count);
 
     /// <summary>Runs a flush, or finishes one that began at an earlier timestamp, and records its outcome.</summary>
     public void Measure(Action flush, long? startedAt = null)

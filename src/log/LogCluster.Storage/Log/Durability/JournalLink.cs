@@ -71,11 +71,24 @@ public sealed class JournalLink : IJournaledLog
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
-    bool IJournaledLog.TryFlush()
+    void IJournaledLog.AddFlushMark()
+    {
+        lock (_log.Sync)
+        {
+            if (_log.IsUsable && _log.Config.FlushesInGroups && _tail is not null)
+                _journal!.AddFlushMark(this);
+        }
+    }
+
+    /// <summary>
+    /// Runs a step of a bypass flush. Returns false if a file could not be opened or written, so the flush must be retried. A log that has
+    /// failed or is closed needs no retry.
+    /// </summary>
+    internal bool TryFlush(Action step)
     {
         try
         {
-            Owner.Flush();
+            step();
             return true;
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)

@@ -34,6 +34,16 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             log.Files.Unflushed.OnWritten(path);
     }
 
+    /// <summary>Records the result of flushing <see cref="FlushPlan.ActiveFile"/>, for <see cref="FinishFlush"/>.</summary>
+    public void OnActiveSegmentFlushed(FlushPlan plan, IOException? fault)
+    {
+        Invariant.Check(Flushing.IsHeldByCurrentThread);
+        (plan.IsActiveFileFlushed, plan.Fault) = (fault is null, fault);
+        // The next flush of this file would seem to succeed.
+        if (fault is not null && !OutOfHandles.Is(fault) && !log.IsClosed)
+            log.Fail();
+    }
+
     /// <summary>Executes a planned flush, and records its result. Flushes of one log run one at a time.</summary>
     /// <param name="isDone">True if the whole file system was flushed after the plan was created.</param>
     public void FinishFlush(FlushPlan plan, bool isDone = false)
@@ -124,6 +134,16 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             if (log.HasChanged)
                 log.Files.Checksums.Write(log.View.Segments, log.Producers.HasTransactions);
             log.ChangeOrFail(() => log.Files.Snapshots.WriteIfNewer(log.Producers, log.View.BaseOffset));
+        }
+    }
+
+    /// <summary>Whether the next flush must also flush the log's directory.</summary>
+    public bool HasNewFiles
+    {
+        get
+        {
+            lock (log.Sync)
+                return log.Files.Unflushed.HasNames;
         }
     }
 

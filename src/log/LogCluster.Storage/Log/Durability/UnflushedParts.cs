@@ -150,6 +150,14 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
 
     public IEnumerable<LogSegment> Sealed => _segments.Where(part => part.IsSealed).Select(part => part.Segment);
 
+    /// <summary>The active segment's file, if it is planned and open. The caller may flush it before <see cref="Run"/>.</summary>
+    public IDiskFile? ActiveFile => _segments is [.., (var active, IsSealed: false)] ? active.OpenedFile : null;
+
+    public bool IsActiveFileFlushed { get; set; }
+
+    /// <summary>The error with which the caller's flush of <see cref="ActiveFile"/> has failed.</summary>
+    public IOException? Fault { get; set; }
+
     /// <summary>Adds a segment, unless the log has deleted it.</summary>
     public void Add(LogSegment segment, bool isSealed)
     {
@@ -166,12 +174,19 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
     {
         try
         {
+            if (Fault is not null)
+                throw Fault;
             if (hasFailed)
                 throw new IOException($"an earlier flush of {directory} failed");
             if (isDone)
                 return;
             foreach (var (segment, isSealed) in _segments)
-                segment.Flush(isSealed);
+            {
+                if (isSealed || !IsActiveFileFlushed)
+                    segment.File.Flush();
+                segment.FlushIndexes(isSealed);
+            }
+
             foreach (var path in SmallFiles)
                 FlushUnlessDeleted(path);
             if (IsDirectoryNew)

@@ -26,7 +26,9 @@ public sealed record LogRecoveryReport
     /// </summary>
     public long TruncatedEndOffset { get; internal set; }
 
-    /// <summary>The checkpointed recovery point. If it is above the log end offset, the log may have lost flushed records.</summary>
+    /// <summary>
+    /// The recovery point according to the checkpoint and the journal. If it is above the log end offset, the log has lost flushed records.
+    /// </summary>
     public long FlushedEndOffset { get; internal set; }
 
     /// <summary>Whether recovery has set valid batches aside, or records were lost (<see cref="LostRecords"/>).</summary>
