@@ -18,7 +18,10 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
     public long? Assumed { get; private init; }
 
     /// <summary>Whether the group has a committed or an assumed position. Only such partitions count in totals.</summary>
-    public bool HasPosition => (Committed ?? Assumed) is not null;
+    public bool HasPosition => Position is not null;
+
+    /// <summary>The committed or else the assumed offset. It is below the log start offset if the group has missed records.</summary>
+    public long? Position => Committed ?? Assumed;
 
     /// <summary>The unread offsets that contain no record: transaction markers, aborted records and gaps.</summary>
     public long HoleCount { get; private init; }
@@ -60,6 +63,12 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
             };
 
     /// <summary>
+    /// Ignores a single missed offset, where no leader has counted the records. A consumer that has caught up may stand before the marker
+    /// of the last transaction.
+    /// </summary>
+    public PartitionLag WithoutPossibleMarker() => MissedCount == 1 ? this with { MissedCount = 0 } : this;
+
+    /// <summary>
     /// Returns the lag without the records that a share group has already acknowledged or discarded above its start offset.
     /// </summary>
     public PartitionLag Without(long doneCount) =>
@@ -80,11 +89,11 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
     private long DoneCount { get; init; }
 
     /// <summary>
-    /// Returns the sorted topics for which a group has commits or assignments. All their partitions count, including partitions without a
-    /// commit.
+    /// Returns the sorted topics for which a group has positions or assignments. All their partitions count, including partitions without
+    /// a commit.
     /// </summary>
-    public static IEnumerable<string> TopicsOf(IEnumerable<TopicPartition> committed, IEnumerable<TopicPartition> assigned) =>
-        committed.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
+    public static IEnumerable<string> TopicsOf(IEnumerable<TopicPartition> positions, IEnumerable<TopicPartition> assigned) =>
+        positions.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
 
     /// <summary>
     /// Calculates a group's lag in one partition. Deleted records do not count, and a commit above the end gives 0. Without a position,
@@ -105,8 +114,7 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         return new(partition, committed, end, records, records == 0 ? 0 : null)
         {
             Assumed = committed is null ? assumed : null,
-            // A consumer that has caught up may stand before the marker of the last transaction.
-            MissedCount = start - committed is > 1 and var missed ? missed : 0,
+            MissedCount = Math.Max(0, start - (committed ?? assumed ?? start)),
         };
     }
 

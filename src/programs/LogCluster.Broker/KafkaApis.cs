@@ -158,7 +158,7 @@ internal sealed class KafkaApis(
             new SyncGroupHandler(groups, runtime.Budgets.Waiting),
             new HeartbeatHandler(groups),
             new LeaveGroupHandler(groups),
-            new ListGroupsHandler(groups),
+            new ListGroupsHandler(groups, replicas.Groups.Monitor),
             new DescribeGroupsHandler(groups),
             new DeleteGroupsHandler(groups, _queues.Engine),
             new ConsumerGroupHeartbeatHandler(groups, consumer),

@@ -168,7 +168,7 @@ public static class FindingText
             Finding.GroupsCounted { Count: 0 } => "no groups yet",
             Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with consumers"
                 + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : "")
-                + (f.UndiagnosedCount > 0 ? $"; the {f.UndiagnosedCount} longest idle were not diagnosed" : ""),
+                + (f.UndiagnosedCount > 0 ? $"; {f.UndiagnosedCount} idle were not diagnosed" : ""),
             Finding.InactiveGroupsUnwell f =>
                 $"{(f.IsComplete ? "" : "at least ")}{Plural.Of(f.Groups.Count, "more group")} without members "
                     + $"{(f.Groups.Count == 1 ? "has" : "have")} a problem: {Excerpt.OfNames([.. f.Groups])}. Delete abandoned groups with "

@@ -110,7 +110,7 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             ),
             Condition.LostRecords => (
                 $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before the group read them",
-                lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
+                lag.Position < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
             ),
             _ when diagnosed.Description.IsQueue && lag.EndOffset is not null => (
                 $"has an unknown status: its state for {place} is offline",

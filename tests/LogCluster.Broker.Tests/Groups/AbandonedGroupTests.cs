@@ -82,10 +82,40 @@ public sealed class AbandonedGroupTests
             Assert.Equal(6, check.Warnings.Count);
             Assert.Contains(check.Warnings, warning => warning is Finding.GroupUnwell { Group.Description.Group: "reports" });
             Assert.StartsWith("at least 495 more groups without members", FindingText.Of(check.Warnings[^1]), StringComparison.Ordinal);
-            Assert.EndsWith("the 101 longest idle were not diagnosed", FindingText.Of(check.Summary!), StringComparison.Ordinal);
+            Assert.EndsWith("; 101 idle were not diagnosed", FindingText.Of(check.Summary!), StringComparison.Ordinal);
             Assert.Equal((5, 1), (await site.MetricAsync("lag.records", "payments"), await site.MetricAsync("verdict", "payments")));
             Assert.Equal((38, 1), (await site.MetricAsync("missed.records", "reports"), await site.MetricAsync("verdict", "reports")));
             Assert.InRange(site.Cluster.Log.Count - lineCount, 0, 10);
+        });
+
+    [Theory]
+    [InlineData("t", true)]
+    [InlineData("t", false)]
+    [InlineData("other", true)]
+    public void A_loss_is_reported_despite_newer_abandoned_groups(string topic, bool haveLosses) =>
+        Run(async site =>
+        {
+            await site.CreateAsync("t", partitionCount: 12);
+            await site.CreateAsync("other");
+            await site.Connection.CommitAsync("billing", topic, (0, 0));
+            // On the topic of the abandoned groups, only its repeated use distinguishes the group.
+            if (topic == "t" && haveLosses)
+            {
+                await site.PassAsync(600);
+                await site.Connection.CommitAsync("billing", topic, (0, 0));
+            }
+
+            await site.PassAsync();
+            for (var i = 0; i < 600; i++)
+                await site.Connection.CommitAsync($"abandoned-{i}", "t", (0, haveLosses ? 1 : 45));
+            await site.TrimAsync("t", 40);
+            await site.TrimAsync("other", 40);
+            await site.PassAsync(60);
+
+            Assert.Contains((await site.CheckGroupsAsync()).Warnings, warning =>
+                warning is Finding.GroupUnwell { Group.Description.Group: "billing" }
+            );
+            Assert.Equal((40, 1), (await site.MetricAsync("missed.records", "billing"), await site.MetricAsync("verdict", "billing")));
         });
 
     [Fact]

@@ -65,12 +65,12 @@ internal sealed record GroupSite(TestCluster Cluster, TestConnection Connection)
         Assert.Equal(ErrorCode.None, (await Connection.CallAsync(request, 12)).Only().ErrorCode);
     }
 
-    public async Task TrimAsync(string topic, long offset)
+    public async Task TrimAsync(string topic, long offset, int partition = 0)
     {
         var request = new DeleteRecordsRequest
         {
             TimeoutMs = 5_000,
-            Topics = [new() { Name = topic, Partitions = [new() { Offset = offset }] }],
+            Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Offset = offset }] }],
         };
         Assert.Equal(ErrorCode.None, (await Connection.CallAsync(request, 2)).Topics[0].Partitions[0].ErrorCode);
     }

@@ -1,6 +1,7 @@
 using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Storage;
 using static LogCluster.Broker.Tests.Groups.GroupSite;
@@ -72,19 +73,127 @@ public sealed class MissedRecordTests
             Assert.Equal(Math.Sign(missed), (await site.CheckGroupsAsync()).Warnings.Count);
         });
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(40)]
+    public void A_stopped_group_without_a_commit_has_lag_and_misses_records(long trimmed)
+    {
+        Run(
+            async site =>
+            {
+                await site.CreateAsync("t", recordCount: 0);
+                await VisitAsync(site);
+                await site.WriteAsync("t", 50);
+                await CheckAsync(site, lag: 50, missed: 0);
+                await site.TrimAsync("t", trimmed);
+                await CheckAsync(site, 50 - trimmed, trimmed);
+                await site.PassAsync(130);
+            },
+            site => CheckAsync(site, 50 - trimmed, trimmed)
+        );
+    }
+
     [Fact]
-    public void A_loss_is_reported_although_the_group_commits_before_the_next_sample() =>
+    public void An_added_partition_has_lag_and_misses_records() =>
+        Run(async site =>
+        {
+            await site.CreateAsync("t", recordCount: 0);
+            await site.Connection.CommitAsync("g", "t", (0, 0));
+            await VisitAsync(site);
+            var request = new CreatePartitionsRequest
+            {
+                TimeoutMs = 5_000,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = "t",
+                        Count = 2,
+                        Assignments = null,
+                    },
+                ],
+            };
+            Assert.Equal(ErrorCode.None, (await site.Connection.CallAsync(request, 3)).Results[0].ErrorCode);
+            await site.PassAsync();
+            await site.WriteAsync("t", 50, partition: 1);
+            await site.TrimAsync("t", 30, partition: 1);
+            await CheckAsync(site, lag: 20, missed: 30);
+        });
+
+    [Fact]
+    public void A_stopped_group_has_lag_and_misses_records_in_a_recreated_topic() =>
         Run(async site =>
         {
             await site.CreateAsync("t");
+            await VisitAsync(site);
+            await site.Connection.CommitAsync("g", "t", (0, 50));
+            await site.Connection.DeleteTopicAsync("t");
+            await site.CreateAsync("t", recordCount: 20);
+            await CheckAsync(site, lag: 20, missed: 0);
+            await site.TrimAsync("t", await site.LookUpAsync("t", Latest) - 15);
+            await CheckAsync(site, lag: 15, missed: 5);
+        });
+
+    [Fact]
+    public void A_single_missed_record_is_reported_after_a_restart()
+    {
+        Run(
+            async site =>
+            {
+                await site.CreateAsync("t");
+                await site.Connection.CommitAsync("g", "t", (0, 49));
+                await site.TrimAsync("t", 50);
+                await CheckAsync(site, lag: 0, missed: 1);
+                await site.PassAsync(130);
+            },
+            site => CheckAsync(site, lag: 0, missed: 1)
+        );
+    }
+
+    /// <summary>A librdkafka consumer commits the offset of the marker that follows its last record.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Deleted_offsets_without_records_are_no_loss_after_a_restart(bool hasCommit)
+    {
+        Run(
+            async site =>
+            {
+                await site.CreateAsync("t", recordCount: 0);
+                await VisitAsync(site);
+                await site.Connection.FindTransactionsAsync("writer");
+                var producer = await site.Connection.InitAsync("writer");
+                await site.Connection.CallAsync(TransactionRequests.Produce(12, producer, "t", Uuid.Zero, "v"), 12);
+                await site.Connection.CallAsync(TransactionRequests.End(producer, hasCommit), TransactionRequests.EndVersion);
+                if (hasCommit)
+                    await site.Connection.CommitAsync("g", "t", (0, 1));
+                await site.TrimAsync("t", 2);
+                await CheckAsync(site, lag: 0, missed: 0);
+                await site.PassAsync(130);
+            },
+            site => CheckAsync(site, lag: 0, missed: 0)
+        );
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_loss_is_reported_although_the_group_commits_before_the_next_sample(bool hasCommit) =>
+        Run(async site =>
+        {
+            await site.CreateAsync("t", recordCount: 0);
+            await VisitAsync(site);
+            await site.WriteAsync("t", 50);
             var member = new TestMember(site.Connection, "consumer");
             await member.SubscribeAsync("t");
-            await member.CommitAsync("t", (0, 10));
+            if (hasCommit)
+                await member.CommitAsync("t", (0, 10));
             await site.TrimAsync("t", 40);
             Assert.Equal([40L], await member.FetchOffsetsAsync("t"));
             await member.CommitAsync("t", (0, 50));
 
             Assert.IsType<Finding.GroupUnwell>(Assert.Single((await site.CheckGroupsAsync()).Warnings));
+            Assert.Equal(hasCommit ? 30 : 40, await site.MetricAsync("missed.records"));
         });
 
     [Fact]
@@ -101,4 +210,23 @@ public sealed class MissedRecordTests
             await site.LookUpAsync("t", Latest);
             Assert.Equal((10, 9), (await site.MetricAsync("missed.records"), await site.MetricAsync("skipped.records")));
         });
+
+    private static async Task VisitAsync(GroupSite site)
+    {
+        var member = new TestMember(site.Connection, "consumer");
+        await member.SubscribeAsync("t");
+        await member.FetchOffsetsAsync("t");
+        await member.LeaveAsync();
+    }
+
+    /// <summary>Checks that the metrics, the tools' lag and the health report agree.</summary>
+    private static async Task CheckAsync(GroupSite site, long lag, long missed)
+    {
+        await site.PassAsync();
+        Assert.Equal((lag, missed), (await site.MetricAsync("lag.records"), await site.MetricAsync("missed.records")));
+        using var admin = site.Cluster.OpenAdmin(1);
+        var partitions = (await admin.Lag.ReportAsync(["g"], CancellationToken.None)).Groups[0].Partitions;
+        Assert.Equal((lag, missed), (PartitionLag.TotalOf(partitions), partitions.Sum(one => one.MissedCount)));
+        Assert.Equal(Math.Sign(missed), (await site.CheckGroupsAsync()).Warnings.Count);
+    }
 }

@@ -33,6 +33,9 @@ public sealed class CredentialEndTests : IAsyncLifetime
 
         await _admin.Users.SetPasswordAsync("alice", password);
 
+        await Wait.UntilAsync(() =>
+            _node.Lines.Any(line => line.Contains("set the SCRAM-SHA-512 password of user/alice", StringComparison.Ordinal))
+        );
         Assert.Equal(ScramMechanism.All, (await _admin.Users.ListAsync())["alice"]);
         Assert.Equal(!ends, await _admin.Users.OwnsTokensAsync("alice"));
         Assert.Equal(ends, await Record.ExceptionAsync(() => CreateTokenAsync(connection)) is IOException);

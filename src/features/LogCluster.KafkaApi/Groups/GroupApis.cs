@@ -6,6 +6,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Groups;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
@@ -159,7 +160,7 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
 /// Handles ListGroups 0-5: lists the groups that this node coordinates. Supports filtering by state (version 4, KIP-518) and type (version
 /// 5, KIP-848).
 /// </summary>
-public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
+public sealed class ListGroupsHandler(GroupCoordinator groups, GroupMonitor monitor) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
     protected override Admission Authorize(ListGroupsRequest request, RequestContext context) =>
         context.Access.ListsAllGroups()
@@ -167,7 +168,7 @@ public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<List
             : Filter(response => response.Groups.RemoveAll(group => !context.Access.ListsGroup(group.GroupId)));
 
     protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) =>
-        await groups.ListGroupsAsync(request);
+        request.WantsOwnTypes ? monitor.WithLossRanks(await groups.ListGroupsAsync(request)) : await groups.ListGroupsAsync(request);
 }
 
 /// <summary>

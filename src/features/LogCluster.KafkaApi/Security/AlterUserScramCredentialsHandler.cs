@@ -59,15 +59,11 @@ public sealed class AlterUserScramCredentialsHandler(ControllerClient controller
             .Deletions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), null))
             .Concat(request.Upsertions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), one)));
 
-    private static List<Change> Made(AlterUserScramCredentialsRequest request, AlterUserScramCredentialsResponse response) =>
-        [
-            .. Wanted(request)
-                .IntersectBy(
-                    response.Results.Where(result => result.ErrorCode == ErrorCode.None).Select(result => result.User),
-                    change => change.User,
-                    StringComparer.Ordinal
-                ),
-        ];
+    private static List<Change> Made(AlterUserScramCredentialsRequest request, AlterUserScramCredentialsResponse response)
+    {
+        var errors = response.Results.ToLookup(result => result.User, result => result.ErrorCode, StringComparer.Ordinal);
+        return [.. Wanted(request).Where(change => errors[change.User].Contains(ErrorCode.None))];
+    }
 
     private static AlterUserScramCredentialsResponse Reject(AlterUserScramCredentialsRequest request, Fault fault)
     {

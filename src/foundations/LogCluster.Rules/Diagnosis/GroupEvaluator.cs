@@ -101,7 +101,7 @@ public static class GroupEvaluator
         private bool HasReader => member is not null || group.IsRebalancing || isInLoop;
 
         private bool IsNearDeletion =>
-            partition is { HasReadable: true, Lag.Committed: not null }
+            partition is { HasReadable: true, Lag.HasPosition: true }
             && (
                 (partition.Retention.Ms >= 0 && partition.Lag.LagSeconds * 1000 > partition.Retention.Ms * RetentionUsedMax)
                 || (
@@ -170,7 +170,7 @@ public static class GroupEvaluator
                 return awaitsTurn || HasNewMember(group, memory) ? Condition.Behind : Condition.Stuck;
             var windows = partition.WaitingCount is null ? GrowthWindows : QueueGrowthWindows;
             var grows = _track.GrownAtMs > 0 && group.AtMs - _track.GrownAtMs < windows * memory.WindowMs;
-            return group.Members.Count == 0 && grows && partition.Lag.Committed is not null ? Condition.NoMembers : Condition.Stopped;
+            return group.Members.Count == 0 && grows && partition.Lag.HasPosition ? Condition.NoMembers : Condition.Stopped;
         }
 
         private bool IsOld(LagMark mark) => group.AtMs - mark.AtMs >= memory.WindowMs;

@@ -52,6 +52,23 @@ public sealed record GroupMemory(long WindowMs)
         return this with { Tracks = tracks };
     }
 
+    /// <summary>Returns a sample that also counts the remembered losses, which the group has since committed past.</summary>
+    public GroupSample WithRememberedLosses(GroupSample sample) =>
+        sample with
+        {
+            Partitions =
+            [
+                .. sample.Partitions.Select(partition =>
+                    partition.Lag.MissedCount == 0 && Tracks.GetValueOrDefault(partition.Id)?.Loss is { } loss
+                        ? partition with
+                        {
+                            Lag = partition.Lag with { MissedCount = loss.Count },
+                        }
+                        : partition
+                ),
+            ],
+        };
+
     public GroupMemory After(GroupSample sample)
     {
         var (tracks, forgottenMs) = (

@@ -23,6 +23,9 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
     /// <summary>When an operator last changed the group's offsets; 0 if never, or if that is unknown.</summary>
     public long ResetAtMs { get; init; }
 
+    /// <summary>When the group first read one of its topics; null if that is unknown.</summary>
+    public long? FirstReadAtMs { get; init; }
+
     /// <summary>Returns whether a group state indicates a rebalance.</summary>
     /// <param name="state">As in ListGroups.</param>
     public static bool IsRebalance(string state) => state is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
@@ -59,7 +62,7 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
     /// The group's progress: its committed or assumed offset or, for a share group, the end offset minus the lag. It is -1 if unknown.
     /// </summary>
     public long Position =>
-        (Lag.Committed ?? Lag.Assumed) is not { } committed ? -1
+        Lag.Position is not { } committed ? -1
         : WaitingCount is null ? committed
         : Lag.Progress ?? EndOffset;
 

@@ -139,7 +139,10 @@ public sealed record GroupSummary(string Type, string State, IReadOnlyList<Membe
     /// <summary>The offsets at the group's first read, of the partitions without a commit. Empty if it never had members.</summary>
     public required IReadOnlyDictionary<TopicPartition, LogRange> Uncommitted { get; init; }
 
-    /// <summary>The stored counts of <see cref="DeletedHoles"/> above the committed offsets.</summary>
+    /// <summary>When the group first read one of its topics; null if that is unknown.</summary>
+    public long? FirstReadAtMs { get; init; }
+
+    /// <summary>The stored counts of <see cref="DeletedHoles"/> above the stored positions.</summary>
     public required IReadOnlyDictionary<TopicPartition, long> HoleCounts { get; init; }
 
     /// <summary>When the current members first fetched their offsets; null if that was not on this coordinator.</summary>

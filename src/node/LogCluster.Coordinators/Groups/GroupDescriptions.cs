@@ -86,10 +86,8 @@ internal static class GroupDescriptions
                 )
                 .ToDictionary(one => new TopicPartition(one.Topic, one.Partition), one => one.Offset.Offset),
             // A consumer that assigns partitions itself may ignore the others on purpose.
-            Uncommitted = FirstRead
-                .UncommittedOf(decision.Table.Find(group.Id)!, decision.Image)
-                .Where(_ => group.GroupEndOffset > 0)
-                .ToDictionary(one => one.Id, one => one.Then),
+            Uncommitted = group.GroupEndOffset > 0 ? FirstRead.RangesOf(decision.Table.Find(group.Id)!, group, decision.Image) : [],
+            FirstReadAtMs = decision.Table.Find(group.Id)!.FirstReads.Values.Min(read => (long?)read.TimestampMs),
             HoleCounts = DeletedHoles.Of(decision.Table.Find(group.Id)!, decision.Image),
             FetchedAtMs = group.FirstFetch?.WallClockMs,
             ResetAtMs = decision.Table.Resets.LastChangeMsOf(group.Id),

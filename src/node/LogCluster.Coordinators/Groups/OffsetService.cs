@@ -74,10 +74,10 @@ public sealed class OffsetService
                 (result.CommittedOffset, result.CommittedLeaderEpoch, isOvertaken) = (start, LeaderEpoch.None.Value, true);
         }
 
-        if (isOvertaken)
+        await offering;
+        if (isOvertaken || stored.Uncommitted.Exists(static one => one.Result.CommittedOffset > one.Then.End))
             _context.OnOvertaken(groupId);
 
-        await offering;
         await recording;
         var unplaced = stored.Unplaced.FindAll(static one => one.Result.CommittedOffset < 0);
         if (unplaced.Count > 0 && _context.Image.IsFinalizedAt(ReleaseLevel.V013))

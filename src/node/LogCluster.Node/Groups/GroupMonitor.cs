@@ -28,6 +28,12 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
     private readonly WallClockWatch _wallClock = new(time);
     private readonly AsyncSignal _stop = new(time);
 
+    /// <summary>The losses of the groups without members, as of their last samples. Belongs to the sampling loop.</summary>
+    private readonly Dictionary<string, InactiveLoss> _losses = new(StringComparer.Ordinal);
+
+    /// <summary>The ranks of those losses, replaced after each sampling round.</summary>
+    private volatile Dictionary<string, int> _lossRanks = new(StringComparer.Ordinal);
+
     /// <summary>The source of group samples; null until the broker is running.</summary>
     private volatile GroupSampler? _sampler;
 
@@ -43,6 +49,17 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
         Change(wait.GroupId, memory => memory with { Awaited = Excerpt.OfNames([.. wait.Missing.Select(Excerpt.Of)]) });
 
     public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
+
+    /// <summary>Sets the rank of each listed group that has no members and has lost records, and returns the response.</summary>
+    public ListGroupsResponse WithLossRanks(ListGroupsResponse listed)
+    {
+        var ranks = _lossRanks;
+        listed.Groups.ForEach(group => group.LossRank = ranks.GetValueOrDefault(group.GroupId));
+        return listed;
+    }
+
+    /// <inheritdoc cref="GroupMemory.WithRememberedLosses"/>
+    public GroupSample WithRememberedLosses(GroupSample sample) => MemoryOf(sample.Group).WithRememberedLosses(sample);
 
     /// <summary>Remembers the records that a group has missed. Its next commit may precede the next periodic sample.</summary>
     public async Task RecordLossesAsync(string groupId)
@@ -129,11 +146,12 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
 
     private async Task JudgeAsync(ListGroupsResponse listed, GroupSampler sampler)
     {
-        var groupIds = listed.Groups.ConvertAll(group => group.GroupId);
+        var byId = listed.Groups.ToDictionary(group => group.GroupId, StringComparer.Ordinal);
+        var groupIds = byId.Keys;
         lock (_lock)
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
-        var ranked = GroupRanking.Rank(listed.Groups);
-        _lags.KeepOnly(ranked.Select(group => group.GroupId));
+        _losses.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _losses.Remove(gone));
+        _lags.KeepOnly(GroupRanking.Rank(WithLossRanks(listed)).Select(group => group.GroupId));
         sampler.KeepOnly(groupIds);
         var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.HasMembers())));
         var statuses = resting.ToDictionary(groupId => groupId, _turns.ConditionOf, StringComparer.Ordinal);
@@ -142,15 +160,20 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int sta
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
             {
                 _lags.Add(sample);
-                var condition = GroupEvaluator.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
-                _turns.OnJudged(sample.Group, condition);
-                statuses[sample.Group] = condition;
+                var status = GroupEvaluator.Judge(sample, Change(sample.Group, memory => memory.After(sample)));
+                _turns.OnJudged(sample.Group, status.Condition);
+                statuses[sample.Group] = status.Condition;
+                if (status is { Condition: Condition.LostRecords, Partitions: [var worst, ..] } && !byId[sample.Group].HasMembers())
+                    _losses[sample.Group] = new(sample.Group, worst.Sample.Id.Topic, sample.FirstReadAtMs, byId[sample.Group].UsedAtMs);
+                else
+                    _losses.Remove(sample.Group);
             }
         }
 
         if (_turns.IsWindowOver)
             sampler.ForgetUnused();
-        Statuses = GroupRanking.SelectStatuses(ranked, statuses, statusesMax);
+        _lossRanks = InactiveGroups.RankLosses(_losses.Values);
+        Statuses = GroupRanking.SelectStatuses(GroupRanking.Rank(WithLossRanks(listed)), statuses, statusesMax);
     }
 
     /// <summary>

@@ -11,13 +11,14 @@ internal static class GroupRanking
 
     public static bool HasMembers(this ListGroupsResponse.ListedGroup group) => group.GroupState != "Empty";
 
-    /// <summary>Orders the groups with members by name, which keeps their series stable, and then the others by their last use.</summary>
-    public static List<ListGroupsResponse.ListedGroup> Rank(IEnumerable<ListGroupsResponse.ListedGroup> groups) =>
-        [
-            .. groups
-                .OrderByDescending(group => group.HasMembers() ? long.MaxValue : group.UsedAtMs)
-                .ThenBy(group => group.GroupId, StringComparer.Ordinal),
-        ];
+    /// <summary>
+    /// Orders the groups with members by name, which keeps their series stable, and then the others like <see cref="InactiveGroups"/>.
+    /// </summary>
+    public static List<ListGroupsResponse.ListedGroup> Rank(ListGroupsResponse listed)
+    {
+        var byUse = listed.Groups.OrderBy(group => group.GroupId, StringComparer.Ordinal).ToLookup(HasMembers);
+        return [.. byUse[true], .. InactiveGroups.Order(byUse[false], group => group.UsedAtMs, group => group.LossRank)];
+    }
 
     /// <summary>
     /// Selects the most urgent statuses. Groups without members get at most half of the series while groups with members need the rest.

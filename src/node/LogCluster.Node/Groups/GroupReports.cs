@@ -32,15 +32,18 @@ public sealed class GroupReports
     }
 
     /// <summary>Samples the groups for the metrics; null while groups are being loaded.</summary>
-    public async Task<GroupStats?> FiguresAsync(int groupsMax) =>
-        await _groups.ListGroupsAsync(GroupRanking.Request()) is { ErrorCode: ErrorCode.None, Groups: var listed }
-            ? new(
-                listed
-                    .CountBy(group => (group.GroupState, group.GroupType == ConsumerProtocol.RocketMq ? "classic" : group.GroupType))
-                    .ToDictionary(),
-                await _sampler.SampleAsync(GroupRanking.Rank(listed).Take(groupsMax).Select(group => group.GroupId), (_, _) => true)
-            )
-            : null;
+    public async Task<GroupStats?> FiguresAsync(int groupsMax)
+    {
+        if (await _groups.ListGroupsAsync(GroupRanking.Request()) is not { ErrorCode: ErrorCode.None } listed)
+            return null;
+        var first = GroupRanking.Rank(_monitor.WithLossRanks(listed)).Take(groupsMax).Select(group => group.GroupId);
+        return new(
+            listed
+                .Groups.CountBy(group => (group.GroupState, group.GroupType == ConsumerProtocol.RocketMq ? "classic" : group.GroupType))
+                .ToDictionary(),
+            (await _sampler.SampleAsync(first, (_, _) => true)).ConvertAll(_monitor.WithRememberedLosses)
+        );
+    }
 }
 
 /// <summary>

@@ -131,7 +131,7 @@ public sealed class GroupSampler(
             from is not null && counts.TryGetValue(from, out var count) ? count : null;
 
         static LogPosition? MissedFrom(PartitionSample one) =>
-            one.Lag is { MissedCount: > 0, Committed: { } committed } ? new(one.Id, committed) : null;
+            one.Lag is { MissedCount: > 0, Position: { } position } ? new(one.Id, position) : null;
 
         static LogPosition? SkippedFrom(PartitionSample one) => one.Lag.Skipped is { } jump ? new(one.Id, jump.FromOffset) : null;
     }
@@ -144,13 +144,13 @@ public sealed class GroupSampler(
     {
         var holes = (
             from one in sample.Partitions
-            where @group.States is null && one.LogStartOffset - one.Lag.Committed > 1
-            let count = one.LogStartOffset - one.Lag.Committed!.Value - one.Lag.MissedCount
+            where @group.HasStoredPosition(one.Lag) && one.LogStartOffset > one.Lag.Position
+            let count = one.LogStartOffset - one.Lag.Position!.Value - one.Lag.MissedCount
             let stored = @group.Summary.HoleCounts.GetValueOrDefault(one.Id)
             where
                 one.Lag.Records is not null
                 && (one.Lag.MissedCount == 0 ? count > stored : count > Math.Max(one.Lag.MissedCount, 2 * stored))
-            select (one.Id, new DeletedHoles(one.Lag.Committed!.Value, count))
+            select (one.Id, new DeletedHoles(one.Lag.Position!.Value, count))
         ).ToDictionary();
         return holes.Count == 0 ? Task.FromResult(ErrorCode.None) : groups.Offsets.RecordHolesAsync(group.Id, holes);
     }
@@ -198,8 +198,9 @@ public sealed class GroupSampler(
             return error == ErrorCode.None ? new(groupId, summary, states.ConvertAll(one => one.Id), states.ToDictionary()) : null;
         }
 
+        var inferred = summary.Uncommitted.Where(one => one.Value.IsEmpty).Select(one => one.Key);
         var read = PartitionLag
-            .TopicsOf(summary.Offsets.Keys, summary.Members.SelectMany(member => member.Partitions))
+            .TopicsOf(summary.Offsets.Keys.Concat(inferred), summary.Members.SelectMany(member => member.Partitions))
             .SelectMany(
                 topic => metadata.Current.FindTopic(topic)?.Partitions.Keys ?? [],
                 (topic, index) => new TopicPartition(topic, index)
@@ -216,6 +217,11 @@ public sealed class GroupSampler(
         Dictionary<TopicPartition, ShareState>? States
     )
     {
+        /// <summary>Returns whether a lag starts at a position that the group coordinator stores, and so may have stored holes.</summary>
+        public bool HasStoredPosition(PartitionLag lag) =>
+            States is null
+            && (lag.Committed is not null || (Summary.Uncommitted.TryGetValue(lag.Partition, out var then) && then.End == lag.Assumed));
+
         public GroupSample ToSample(
             long wallClockMs,
             IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs,
@@ -235,6 +241,7 @@ public sealed class GroupSampler(
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
                 IsHeld = Summary.IsHoldEffective,
                 ResetAtMs = Summary.ResetAtMs,
+                FirstReadAtMs = Summary.FirstReadAtMs,
                 ExpectedDelayMs = Partitions.Exists(id => States?[id].Notes is { WaitsForExpiry: true })
                     ? long.MaxValue
                     : Summary.ExpectedDelayMs,
@@ -246,7 +253,9 @@ public sealed class GroupSampler(
                 var committed = state?.StartOffset ?? Summary.Offsets.GetValueOrDefault(id, -1);
                 var (assumed, skipped) = resets.GetValueOrDefault(id);
                 var lag = PartitionLag.Of(id, committed < 0 ? null : committed, log?.Start, log?.End, assumed) with { Skipped = skipped };
-                if (Summary.HoleCounts.TryGetValue(id, out var holeCount) && lag.MissedCount >= holeCount)
+                if (state is not null)
+                    lag = lag.WithoutPossibleMarker();
+                if (Summary.HoleCounts.TryGetValue(id, out var holeCount) && HasStoredPosition(lag) && lag.MissedCount >= holeCount)
                     lag = lag.WithLossesAtMost(lag.MissedCount - holeCount, skippedCount: null);
                 return new(lag.Without(state?.DoneCount ?? 0), log?.Start ?? -1, log?.StableEnd ?? -1)
                 {

@@ -45,11 +45,11 @@ internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> 
     )
     {
         var found = new Dictionary<TopicPartition, (long? Assumed, SkippedRecords? Skipped)>();
-        // OffsetFetch sends the next owner of such a partition to this position.
+        // OffsetFetch sends the next owner of such a partition to this position, or to the log start offset if it has missed records.
         foreach (var (id, then) in group.Uncommitted)
         {
             if (logs.GetValueOrDefault(id) is { } log && (then.IsEmpty || log.Start >= then.End))
-                found[id] = (Math.Max(log.Start, then.End), null);
+                found[id] = (then.End, null);
         }
 
         lock (_byGroup)
@@ -71,13 +71,16 @@ internal sealed class ResetWatch(Action<string, TopicPartition, SkippedRecords> 
             watched.Offsets = group.Members.Count > 0 ? group.Offsets : null;
             foreach (var id in watched.Starts.Keys.Where(group.Offsets.ContainsKey).ToList())
                 watched.Starts.Remove(id);
-            // The next owner repeats a reset to the start, but a reset to the end leads to another offset.
-            foreach (
-                var (id, start) in watched.Starts.Where(one =>
-                    one.Value.IsLogStart || one.Value.Member == owners.GetValueOrDefault(one.Key)
-                )
-            )
-                found[id] = (start.Offset, null);
+            foreach (var (id, start) in watched.Starts)
+            {
+                var isOfOwner = start.Member == owners.GetValueOrDefault(id);
+                if (isOfOwner && start.IsFinal)
+                    found[id] = (start.Offset, null);
+                // The next owner repeats a reset to the start, but not one to the end. An older lookup proves no missed records.
+                else if (isOfOwner || start.IsLogStart)
+                    found.TryAdd(id, (Math.Max(start.Offset, logs.GetValueOrDefault(id)?.Start ?? 0), null));
+            }
+
             foreach (var (id, jump) in watched.Jumps.Where(one => !one.Value.IsOver))
             {
                 var (skipped, committed) = (jump.Skipped, group.Offsets.GetValueOrDefault(id, -1));

@@ -192,6 +192,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             )
             {
                 UsedAtMs = group.UsedAtMs,
+                LossRank = group.LossRank,
             });
         }
     }
@@ -270,6 +271,9 @@ public sealed record GroupInfo(string Group, string ProtocolType, string State, 
 {
     /// <summary>The time of the last commit or membership change; 0 on Apache Kafka.</summary>
     public long UsedAtMs { get; init; }
+
+    /// <summary>The rank among its coordinator's groups that have no members and have lost records; 0 for others, and on Kafka.</summary>
+    public int LossRank { get; init; }
 }
 
 /// <summary>State and members of a group.</summary>

@@ -42,20 +42,21 @@ public sealed class LagClient(
 
     /// <summary>
     /// Measures like <see cref="MeasureAsync"/>, and then asks the coordinators. They count records instead of offsets, and know the
-    /// positions of members without a commit. Apache Kafka adds nothing.
+    /// positions in partitions without a commit. Apache Kafka adds nothing.
     /// </summary>
     public async Task<List<GroupLag>> CountAsync(IReadOnlyList<GroupDescription> groups) =>
         [.. (await MeasureAsync(groups)).Zip(await notesClient.WithStatusesAsync(groups), WithNotes)];
 
     private static GroupLag WithNotes(GroupLag group, GroupNotes? notes)
     {
-        var counted = (notes?.Status?.Partitions ?? [])
-            .Select(evidence => evidence.ToLag())
-            .Where(lag => lag.Records is not null)
-            .ToDictionary(lag => lag.Partition);
+        var noted = (notes?.Status?.Partitions ?? []).ConvertAll(evidence => evidence.ToLag());
+        var counted = noted.Where(lag => lag.Records is not null).ToDictionary(lag => lag.Partition);
+        var measured = group.Partitions.Select(lag => lag.Records is null ? lag : counted.GetValueOrDefault(lag.Partition, lag));
+        // Only the coordinator knows the topics in which a stopped group has a position, but no commit.
+        var inferred = group.Description.IsQueue ? [] : noted;
         return group with
         {
-            Partitions = [.. group.Partitions.Select(lag => lag.Records is null ? lag : counted.GetValueOrDefault(lag.Partition, lag))],
+            Partitions = [.. measured.UnionBy(inferred, lag => lag.Partition).OrderBy(lag => lag.Partition)],
             ResetAtMs = notes?.Changes is [.., var last] ? VersionPrefix.Decode<OffsetChangeValue>(last.Value)?.Timestamp : null,
         };
     }
@@ -79,12 +80,14 @@ public sealed class LagClient(
                 .TopicsOf(committed.Keys, Assigned(group))
                 .SelectMany(topic => metadata.Topics.GetValueOrDefault(topic)?.Places ?? [])
                 .Select(place =>
-                    PartitionLag.Of(
-                        place.Id,
-                        committed.TryGetValue(place.Id, out var commit) ? commit.KnownOffset : null,
-                        commit != GroupOffset.Unknown && starts.TryGetValue(place.Id, out var start) ? start.Offset : null,
-                        ends.TryGetValue(place.Id, out var end) ? end.Offset : null
-                    )
+                    PartitionLag
+                        .Of(
+                            place.Id,
+                            committed.TryGetValue(place.Id, out var commit) ? commit.KnownOffset : null,
+                            commit != GroupOffset.Unknown && starts.TryGetValue(place.Id, out var start) ? start.Offset : null,
+                            ends.TryGetValue(place.Id, out var end) ? end.Offset : null
+                        )
+                        .WithoutPossibleMarker()
                 );
             return new GroupLag(
                 group,

@@ -29,7 +29,11 @@ internal static class GroupChecks
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
         problems.AddRange(await FindFullPoolsAsync(admin.Cluster));
-        var inactive = groups.Except(active).Where(group => group.Type != "share").OrderByDescending(group => group.UsedAtMs).ToList();
+        var inactive = InactiveGroups.Order(
+            groups.Except(active).Where(group => group.Type != "share"),
+            group => group.UsedAtMs,
+            group => group.LossRank
+        );
         var undiagnosed = inactive.Skip(InactiveDiagnosedMax).ToList();
         var (described, gaps) = await admin.Cluster.WithGapsAsync(() =>
             admin.Groups.FindManyAsync([.. groups.Except(undiagnosed).Select(group => group.Group)])
@@ -84,8 +88,8 @@ internal static class GroupChecks
         );
     }
 
-    /// <summary>Warns about each group with a problem, but summarizes the inactive groups beyond the most recently used.</summary>
-    /// <param name="inactive">The consumer groups without members, most recently used first.</param>
+    /// <summary>Warns about each group with a problem, but summarizes the inactive groups beyond the first few.</summary>
+    /// <param name="inactive">The consumer groups without members, in the order of <see cref="InactiveGroups"/>.</param>
     private static List<Finding> WarningsOf(List<DiagnosedGroup> diagnosed, List<GroupInfo> inactive)
     {
         var unwell = diagnosed.FindAll(group => group.Status.Condition >= Condition.Held);

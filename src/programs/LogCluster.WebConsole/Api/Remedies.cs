@@ -112,7 +112,7 @@ internal static class Remedies
                         $"{lag.Skipped!.FromOffset}"
                     )),
             ],
-            Condition.LostRecords when worst.Lag.Committed < worst.LogStartOffset =>
+            Condition.LostRecords when worst.Lag.Position < worst.LogStartOffset =>
             [
                 new(RemedyKind.Reset, topic, partition, group, "earliest"),
             ],

@@ -5,28 +5,29 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// The number of deleted offsets above a commit that contained no record: transaction markers, aborted records and gaps. The group has not
-/// missed those. A partition leader forgets the number when it restarts, so it is stored with the group's <see cref="FirstRead"/>.
+/// The number of deleted offsets above a group's position that contained no record: transaction markers, aborted records and gaps. The
+/// group has not missed those. A partition leader forgets the number when it restarts, so it is stored with the <see cref="FirstRead"/>.
 /// </summary>
+/// <param name="CommittedOffset">The commit or, without one, the position from the first read.</param>
 public sealed record DeletedHoles(long CommittedOffset, long Count)
 {
     internal const int SizeBytes = 56;
 
-    /// <summary>Lists the stored counts that belong to a group's current commits.</summary>
+    /// <summary>Lists the stored counts that belong to a group's current positions.</summary>
     internal static Dictionary<TopicPartition, long> Of(GroupEntry entry, MetadataImage image) =>
         (
             from read in entry.FirstReads
             from hole in read.Value.Holes
             where
                 image.FindTopic(read.Key)?.Id == read.Value.TopicId
-                && entry.Offsets.Find(read.Key, hole.Partition)?.Offset == hole.CommittedOffset
+                && PositionOf(entry, image, new(read.Key, hole.Partition)) == hole.CommittedOffset
             select (new TopicPartition(read.Key, hole.Partition), hole.Count)
         ).ToDictionary();
 
-    /// <summary>Writes the counts of partitions whose commits are unchanged, as far as memory allows.</summary>
+    /// <summary>Writes the counts of partitions whose positions are unchanged, as far as memory allows.</summary>
     internal static void Write(GroupEntry entry, IReadOnlyDictionary<TopicPartition, DeletedHoles> holes, GroupDecisionBuilder decision)
     {
-        var current = holes.Where(one => entry.Offsets.Find(one.Key.Topic, one.Key.Partition)?.Offset == one.Value.CommittedOffset);
+        var current = holes.Where(one => PositionOf(entry, decision.Image, one.Key) == one.Value.CommittedOffset);
         foreach (var same in current.GroupBy(one => one.Key.Topic, StringComparer.Ordinal).TakeWhile(_ => !decision.IsFull))
         {
             if (decision.Image.FindTopic(same.Key) is not { } topic)
@@ -45,4 +46,10 @@ public sealed record DeletedHoles(long CommittedOffset, long Count)
             decision.Write((read with { Holes = [.. added.UnionBy(read.Holes, hole => hole.Partition)] }).ToRecord(entry.Id, topic.Name));
         }
     }
+
+    private static long? PositionOf(GroupEntry entry, MetadataImage image, TopicPartition id) =>
+        image.FindTopic(id.Topic) is not { } topic || !entry.LacksCommit(topic, id.Partition)
+            ? entry.Offsets.Find(id.Topic, id.Partition)?.Offset
+        : entry.FirstReadOf(topic.Name, topic.Id)?.Of(id.Partition) is { } then ? FirstRead.WithoutGap(then, topic, id.Partition).End
+        : null;
 }

@@ -85,6 +85,27 @@ internal sealed record FirstRead(Uuid TopicId, long TimestampMs, LogRange?[] Par
         select (new TopicPartition(read.Key, index), topic.Id, read.Value.Of(index)!.Value);
 
     /// <summary>
+    /// Lists the partitions without a commit in which a group has, or may get, a position. Unlike <see cref="UncommittedOf"/>, it includes
+    /// the recreated topics that the group will read from their start when it next fetches its offsets.
+    /// </summary>
+    public static Dictionary<TopicPartition, LogRange> RangesOf(GroupEntry entry, Group group, MetadataImage image) =>
+        (
+            from read in entry.FirstReads
+            let topic = image.FindTopic(read.Key)
+            where topic is not null
+            let isRecreated = topic.Id != read.Value.TopicId
+            where !isRecreated || (topic.CreatedAtMs > 0 && (@group.IsEmpty || @group.IsSubscribed(topic.Name)))
+            from index in topic.Partitions.Keys
+            let then = isRecreated ? new LogRange(0, 0) : read.Value.Of(index)
+            where then is not null && entry.LacksCommit(topic, index)
+            select (new TopicPartition(topic.Name, index), WithoutGap(then.Value, topic, index))
+        ).ToDictionary();
+
+    /// <summary>Moves a range past the empty batches with which a recreated partition continues its predecessor.</summary>
+    public static LogRange WithoutGap(LogRange then, TopicImage topic, int partition) =>
+        topic.Partitions[partition].FirstOffset is var first && then.End < first ? new(first, first) : then;
+
+    /// <summary>
     /// Returns the first read that a group is owed in a topic that is newer than the group: all partitions count as added. Null if the
     /// topic may contain records from before the group read it or its predecessor, or could have done so.
     /// </summary>
