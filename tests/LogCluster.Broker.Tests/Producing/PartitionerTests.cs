@@ -4,7 +4,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;

@@ -82,6 +82,65 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public async Task AMQP_1_messages_keep_their_properties()
+    {
+        await using var first = await AmqpNodes.StartAsync(1);
+        await using var second = await AmqpNodes.StartAsync(1);
+        using Side from = new(first.AmqpPorts[0], first.ApiPorts[0]),
+            to = new(second.AmqpPorts[0], second.ApiPorts[0]);
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        await MoveAmqp10Async(from, to);
+    }
+
+    [Fact]
+    public async Task An_AMQP_1_move_waits_for_a_full_target_and_replaces_a_foreign_user_id()
+    {
+        await using var first = await AmqpNodes.StartAsync(1);
+        await using var second = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=mover", "RABBITMQ_DEFAULT_PASS=mover");
+        using Side from = new(first.AmqpPorts[0], first.ApiPorts[0]),
+            to = new(second.AmqpPorts[0], second.ApiPorts[0], User: "mover");
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        var session = await from.OpenAmqp10Async();
+        using var sent = new global::Amqp.Message("letter");
+        sent.Properties = new() { UserId = "guest"u8.ToArray(), Subject = "invoice" };
+        await new global::Amqp.SenderLink(session, "in", "/queues/bills").SendAsync(sent);
+        await session.Connection.CloseAsync();
+        await Migrate(from, to, "--definitions-only", "--execute").RunAsync();
+        const string Full = """{"pattern":"","priority":9,"definition":{"max-length":0,"overflow":"reject-publish"}}""";
+        await to.Api.ExpectAsync(201, "PUT policies/shop/full", Full);
+
+        await Migrate(from, to, "--execute")
+            .WithErrorsInOutput()
+            .RunAsync(read: async printed =>
+            {
+                using var lines = new StreamReader(printed);
+                await Wait.UntilAsync(async () => (await lines.ReadLineAsync())!.Contains("rejects", StringComparison.Ordinal));
+                await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
+                await lines.ReadToEndAsync();
+            });
+
+        session = await to.OpenAmqp10Async();
+        using var moved = await new global::Amqp.ReceiverLink(session, "out", "/queues/bills").ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Equal(("letter", "invoice"), ((string)moved.Body, moved.Properties.Subject));
+        Assert.Equal("guest", moved.MessageAnnotations[new global::Amqp.Types.Symbol("x-moved-user-id")]);
+        await session.Connection.CloseAsync();
+    }
+
+    [RabbitFact]
+    [Trait("Category", "Long")]
+    public async Task The_AMQP_1_messages_of_a_RabbitMQ_keep_their_properties()
+    {
+        using var from = new Side(Ports.Free(1, 2), Ports.Free());
+        await using var rabbit = new RabbitNode(RabbitNode.Executable!, from.Port, isFrugal: true, apiPort: from.ApiPort);
+        await using var nodes = await AmqpNodes.StartAsync(1);
+        using var to = new Side(nodes.AmqpPorts[0], nodes.ApiPorts[0]);
+        await (await rabbit.ConnectAsync()).DisposeAsync();
+        await from.Api.ExpectAsync(201, "PUT vhosts/shop");
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        await MoveAmqp10Async(from, to);
+    }
+
+    [Fact]
     public async Task A_move_is_incomplete_if_a_queue_has_filled_again_behind_it()
     {
         await using var first = await AmqpNodes.StartAsync(1);
@@ -216,6 +275,46 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         Assert.Equal(bills, await old.ReceiveUntilAsync(bills[^1]));
     }
 
+    /// <summary>Moves a quorum queue with AMQP 1.0 messages back and forth, and a classic queue with AMQP 0-9-1 messages.</summary>
+    private static async Task MoveAmqp10Async(Side from, Side to)
+    {
+        string[] bodies = [.. Enumerable.Range(0, 600).Select(number => $"{number}".PadRight(number == 1 ? 500_000 : 0))];
+        await using var old = await from.ConnectAsync();
+        var orders = await FillAsync(old, "events", "order.paid", 3);
+        var session = await from.OpenAmqp10Async();
+        var sender = new global::Amqp.SenderLink(session, "in", "/queues/bills");
+        await Task.WhenAll(bodies.Select(SendAsync));
+        await session.Connection.CloseAsync();
+
+        await Migrate(from, to, "--execute").RunAsync();
+        await Migrate(to, from, "--queue", "bills", "--execute").RunAsync();
+        await Migrate(from, to, "--execute").RunAsync();
+
+        session = await to.OpenAmqp10Async();
+        var receiver = new global::Amqp.ReceiverLink(session, "out", "/queues/bills");
+        foreach (var body in bodies)
+        {
+            using var message = await receiver.ReceiveAsync(Wait.DefaultTimeout);
+            Assert.Equal((body, "invoice", "billing"), ((string)message.Body, message.Properties.Subject, message.Properties.To));
+            Assert.Equal((ushort)7, message.ApplicationProperties["size"]);
+            receiver.Accept(message);
+        }
+
+        await session.Connection.CloseAsync();
+        await using var moved = await to.ConnectAsync();
+        await moved.ConsumeAsync("orders");
+        Assert.Equal(orders, await moved.ReceiveUntilAsync(orders[^1]));
+        Assert.All(moved.Received, received => Assert.Equal("order.paid", received.Delivery.RoutingKey));
+
+        async Task SendAsync(string body)
+        {
+            using var message = new global::Amqp.Message(body);
+            message.Properties = new() { Subject = "invoice", To = "billing" };
+            message.ApplicationProperties = new() { ["size"] = (ushort)7 };
+            await sender.SendAsync(message);
+        }
+    }
+
     private static async Task<List<string>> FillAsync(AmqpClient client, string exchange, string key, int count)
     {
         var texts = Enumerable.Range(0, count).Select(number => $"{key} {number}").ToList();
@@ -252,13 +351,20 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
     private static string[] Words(Side from, Side to, string[] options) =>
         ["migrate", "rabbitmq", "--timeout=60", .. from.As("from"), .. to.As("to"), .. options];
 
-    private sealed record Side(int Port, int ApiPort) : IDisposable
+    /// <param name="User">The user name, which is also the password.</param>
+    private sealed record Side(int Port, int ApiPort, string User = "guest") : IDisposable
     {
-        public ApiClient Api { get; } = new(ApiPort);
+        public ApiClient Api { get; } = new(ApiPort, $"{User}:{User}");
 
-        public string[] As(string role) => [$"--{role}=amqp://127.0.0.1:{Port}", $"--{role}-api=http://127.0.0.1:{ApiPort}"];
+        public string[] As(string role) => [$"--{role}=amqp://{User}:{User}@127.0.0.1:{Port}", $"--{role}-api=http://127.0.0.1:{ApiPort}"];
 
         public Task<AmqpClient> ConnectAsync() => AmqpClient.ConnectAsync($"amqp://127.0.0.1:{Port}/shop");
+
+        public async Task<global::Amqp.Session> OpenAmqp10Async()
+        {
+            var open = new global::Amqp.Framing.Open { ContainerId = "shop", HostName = "vhost:shop" };
+            return new(await global::Amqp.Connection.Factory.CreateAsync(new($"amqp://{User}:{User}@127.0.0.1:{Port}"), open));
+        }
 
         public void Dispose() => Api.Dispose();
     }

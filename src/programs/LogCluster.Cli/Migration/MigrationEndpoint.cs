@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text;
 using System.Text.Json;
@@ -86,6 +87,33 @@ internal sealed class MigrationEndpoint : IDisposable
         catch (BrokerUnreachableException e)
         {
             throw Unreachable(e);
+        }
+    }
+
+    /// <summary>Opens an AMQP 1.0 link to a queue; null if the broker offers none. Throws <see cref="IOException"/>.</summary>
+    public async Task<Amqp10Link?> TryAttachAsync(SourceQueue queue, bool isReceiver, CancellationToken cancellation)
+    {
+        Socket? socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(_amqp.HostName, _amqp.Endpoint.Port, cancellation);
+            var plain = new NetworkStream(socket, ownsSocket: true);
+            Stream stream = _amqp.Ssl.Enabled ? new SslStream(plain) : plain;
+            if (stream is SslStream tls)
+                await tls.AuthenticateAsClientAsync(new() { TargetHost = _amqp.HostName }, cancellation);
+            var link = new Amqp10Link(stream, _amqp.ContinuationTimeout);
+            if (!await link.TryOpenAsync(User, _amqp.Password, queue, isReceiver))
+                return null;
+            socket = null;
+            return link;
+        }
+        catch (Exception e) when (e is SocketException or AuthenticationException)
+        {
+            throw new IOException($"Cannot connect to {_amqp.Endpoint}: {e.Message}", e);
+        }
+        finally
+        {
+            socket?.Dispose();
         }
     }
 

@@ -361,6 +361,9 @@ internal sealed class MigrationPlan
             let known = figures.GetValueOrDefault(key)
             orderby key
             select new SourceQueue(key.Host, key.Name, (bool)queue["auto_delete"]!, (long?)known?["messages"], (long?)known?["consumers"])
+            {
+                IsQuorum = $"{queue["arguments"]?["x-queue-type"]}" == "quorum",
+            }
         );
     }
 }
@@ -370,4 +373,7 @@ internal sealed class MigrationPlan
 internal sealed record Remark(string Subject, string Text, bool IsObstacle);
 
 /// <summary>A queue to migrate. RabbitMQ's message and consumer counts lag by a few seconds, and are null for a new queue.</summary>
-internal sealed record SourceQueue(string Host, string Name, bool IsAutoDelete, long? Messages, long? Consumers);
+internal sealed record SourceQueue(string Host, string Name, bool IsAutoDelete, long? Messages, long? Consumers)
+{
+    public bool IsQuorum { get; init; }
+}

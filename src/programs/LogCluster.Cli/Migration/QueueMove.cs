@@ -3,6 +3,7 @@ using LogCluster.Cli.Output;
 using RabbitMQ.Client;
 using RabbitMQ.Client.Events;
 using RabbitMQ.Client.Exceptions;
+using AmqpException = LogCluster.Protocol.Amqp.AmqpException;
 
 namespace LogCluster.Cli.Migration;
 
@@ -11,8 +12,12 @@ namespace LogCluster.Cli.Migration;
 /// loses nothing, and duplicates at most one batch. Single use.
 /// </summary>
 /// <param name="user">The user at the target.</param>
-internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedChannel target, string user)
+/// <param name="amqp10">Moves the queue instead if it contains AMQP 1.0 messages.</param>
+internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedChannel target, string user, Amqp10Move amqp10)
 {
+    /// <summary>The header or annotation that replaces the user id of another user.</summary>
+    public const string UserHeader = "x-moved-user-id";
+
     private const ushort BatchCount = 250;
 
     /// <summary>The number of checks without a delivery after which a non-empty queue is assumed to serve other consumers.</summary>
@@ -29,6 +34,12 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     /// <summary>Returns the name of the temporary exchange for migrating messages whose routing key differs from the queue name.</summary>
     public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
 
+    public static Task ReportWaitAsync(SourceQueue queue, CancellationToken stop) =>
+        Console.Error.WriteLineAsync(
+            SafeText.Escape($"Waiting for the target, whose queue {queue.Name} rejects messages. It may be full."),
+            stop
+        );
+
     /// <summary>Moves the queue's messages. Cancellation takes effect after the current batch.</summary>
     public async Task<MoveOutcome> RunAsync(Progress progress, CancellationToken stop)
     {
@@ -37,6 +48,12 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
             var waiting = await source.MessageCountAsync(queue.Name, stop);
 
             // The end of a consumer would delete an auto-delete queue with the rest of its messages.
+            if (
+                waiting > 0
+                && !queue.IsAutoDelete
+                && await amqp10.TryRunAsync(waiting, () => source.MessageCountAsync(queue.Name, stop), progress, stop)
+            )
+                waiting = 0;
             var consumer = waiting == 0 || queue.IsAutoDelete ? null : await ConsumeAsync();
             while (_movedCount < waiting && await (consumer is null ? GetAsync(stop) : ReceiveAsync(stop)) is [_, ..] batch)
             {
@@ -52,12 +69,12 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
             }
 
             var rest = await source.QueueDeclarePassiveAsync(queue.Name, CancellationToken.None);
-            return new(_movedCount, rest.MessageCount, rest.ConsumerCount, Fault: null);
+            return new(_movedCount + amqp10.MovedCount, rest.MessageCount, rest.ConsumerCount, Fault: null);
         }
-        catch (Exception e) when (e is RabbitMQClientException or IOException)
+        catch (Exception e) when (e is RabbitMQClientException or IOException or AmqpException)
         {
             var reason = (target.Channel.CloseReason ?? source.CloseReason)?.ReplyText ?? e.Message;
-            return new(_movedCount, Left: null, Consumers: null, reason);
+            return new(_movedCount + amqp10.MovedCount, Left: null, Consumers: null, reason);
         }
     }
 
@@ -114,17 +131,16 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         {
             _hasWarned = true;
             await Console.Error.WriteLineAsync(
-                SafeText.Escape($"The queue {queue.Name} contains AMQP 1.0 messages. They lose properties such as subject and to."),
+                SafeText.Escape(
+                    $"The queue {queue.Name} moves over AMQP 0-9-1, so its AMQP 1.0 messages lose properties such as subject and to."
+                ),
                 stop
             );
         }
 
         var refused = await TryForwardAsync(batch);
         if (refused.Count > 0)
-            await Console.Error.WriteLineAsync(
-                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} rejects messages. It may be full."),
-                stop
-            );
+            await ReportWaitAsync(queue, stop);
         foreach (var message in refused)
         {
             while (await TryForwardAsync([message]) is not [])
@@ -178,7 +194,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         // A server refuses the name of another user.
         if (properties.UserId is { } author && author != user)
         {
-            Keep("x-moved-user-id", author);
+            Keep(UserHeader, author);
             properties.ClearUserId();
         }
 

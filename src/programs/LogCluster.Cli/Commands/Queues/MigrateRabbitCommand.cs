@@ -97,7 +97,8 @@ internal static class MigrateRabbitCommand
                         new(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: false),
                         stop
                     );
-                    var outcome = await new QueueMove(queue, reading, new(writing), target.User).RunAsync(progress, stop);
+                    var move = new QueueMove(queue, reading, new(writing), target.User, new(queue, source, target));
+                    var outcome = await move.RunAsync(progress, stop);
                     rows.Write(queue.Host, queue.Name, outcome.Moved, outcome.Left, outcome.Consumers, outcome.Fault);
                     isComplete &= outcome.IsComplete;
                 }
