@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
