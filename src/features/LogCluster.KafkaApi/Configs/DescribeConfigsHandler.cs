@@ -10,6 +10,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.KafkaApi.Configs;
 
@@ -37,10 +38,7 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
         Split(
             request.Resources,
             resource =>
-                context.Access.Check(
-                    AclOperation.DescribeConfigs,
-                    new ConfigResource(resource.ResourceType, resource.ResourceName).Protected
-                ),
+                context.Access.Check(OperationOf(resource), new ConfigResource(resource.ResourceType, resource.ResourceName).Protected),
             (response, resource, fault) =>
                 response.Results.Add(
                     new()
@@ -52,6 +50,12 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
                     }
                 )
         );
+
+    /// <summary>A topic's partitioner requires only DESCRIBE, because every producer must know it.</summary>
+    private static AclOperation OperationOf(DescribeConfigsRequest.DescribeConfigsResource resource) =>
+        resource is { ResourceType: ConfigResource.TopicType, ConfigurationKeys: [TopicPartitioners.SettingKey] }
+            ? AclOperation.Describe
+            : AclOperation.DescribeConfigs;
 
     protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context)
     {

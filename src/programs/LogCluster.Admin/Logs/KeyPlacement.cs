@@ -67,10 +67,13 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
     /// <summary>Reads the settings that determine the partitions of a topic's keys.</summary>
     public static async Task<KeySettings> ReadSettingsAsync(Cluster cluster, string name)
     {
+        var topic = ResourceName.Topic(name);
         var settings = await cluster
-            .CallAnyAsync(any => ConfigClient.ReadAllAsync(any, ResourceName.Topic(name), PolicyKey, TopicPartitioners.SettingKey))
+            .CallAnyAsync(any => ConfigClient.ReadAllAsync(any, topic, PolicyKey, TopicPartitioners.SettingKey))
             .IfAllowedAsync();
-        var partitioner = settings?.Find(setting => setting.Name == TopicPartitioners.SettingKey);
+        var visible = settings
+            ?? await cluster.CallAnyAsync(any => ConfigClient.ReadAllAsync(any, topic, TopicPartitioners.SettingKey)).IfAllowedAsync();
+        var partitioner = visible?.Find(setting => setting.Name == TopicPartitioners.SettingKey);
         return new(
             settings?.Exists(setting =>
                 setting is { Name: PolicyKey, Value: { } policy } && policy.Contains("compact", StringComparison.Ordinal)
