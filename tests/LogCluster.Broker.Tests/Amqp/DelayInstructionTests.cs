@@ -1,3 +1,5 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol.Amqp;
@@ -159,6 +161,42 @@ public sealed class DelayInstructionTests
             await DeclareAsync(channel);
             Assert.Equal(406, await channel.PublishAsync("later", "", "", Instruction("cancel", "17")).RefusalAsync());
         });
+    }
+
+    [Fact]
+    public void A_cancellation_that_comes_too_late_fails()
+    {
+        using var cluster = TestCluster.Combined(1, AmqpNodes.Listener);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await DeclareAsync(channel);
+            await channel.PublishAsync(
+                "later",
+                "",
+                "",
+                new()
+                {
+                    ["message-id"] = "17",
+                    ["headers"] = new Table { ["x-delay"] = 10_000 },
+                }
+            );
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            using var admin = cluster.OpenAdmin(1);
+            var cancellation = new MessageCancellation(admin);
+            var plan = await cancellation.PlanAsync("later-delayed", "17");
+            await cluster.Delay(Later);
+            var refusal = await Assert.ThrowsAsync<AdminException>(() => cancellation.ApplyAsync(plan));
+            Assert.Contains("may have been delivered", refusal.Message, StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
+    public void Other_exchange_types_reject_its_arguments()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+            Assert.Equal(406, await channel.DeclareExchangeAsync("now", "direct", new() { ["x-check-queue"] = "checks" }).RefusalAsync())
+        );
     }
 
     private static Table Instruction(string action, string id) =>

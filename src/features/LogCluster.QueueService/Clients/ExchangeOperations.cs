@@ -317,7 +317,10 @@ internal readonly struct ExchangeOperations(ClientSession session)
                 $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
             null => $"invalid exchange type '{type}'; valid types are {string.Join(", ", Types)}",
             HashIndex when HashIndex.FaultOf(arguments) is { } fault => fault,
-            _ => type == DelayedExchanges.Type ? DelayInstructions.FaultOf(arguments) : null,
+            _ when type == DelayedExchanges.Type => DelayInstructions.FaultOf(arguments),
+            _ => DelayInstructions.ArgumentsOf(arguments).Fields.Select(field => field.Name).FirstOrDefault() is { } argument
+                ? $"invalid arg '{argument}': it requires the exchange type {DelayedExchanges.Type}"
+                : null,
         };
 
     private static string? FaultOf(string? routingType, BindingRequest bind) =>

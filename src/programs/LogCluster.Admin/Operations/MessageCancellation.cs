@@ -22,9 +22,19 @@ public sealed class MessageCancellation(AdminClient admin)
             );
     }
 
-    /// <summary>Cancels the planned messages by writing a <c>cancel</c> action record to each partition that contains any.</summary>
-    public Task ApplyAsync(CancellationPlan plan) =>
-        new ExchangeClient(admin).InstructAsync(plan.Exchange, "cancel", plan.Id, plan.Messages);
+    /// <summary>
+    /// Cancels the planned messages by writing a <c>cancel</c> action record to each partition that contains any. Throws
+    /// <see cref="AdminException"/> if that was too late for a delayed message.
+    /// </summary>
+    public async Task ApplyAsync(CancellationPlan plan)
+    {
+        await new ExchangeClient(admin).InstructAsync(plan.Exchange, "cancel", plan.Id, plan.Messages);
+        var confirmedMs = admin.Cluster.Time.WallClockMs();
+        if (plan.Messages.Any(message => message.State == "delayed" && message.DueMs <= confirmedMs))
+            throw new AdminException(
+                $"A message with the id '{plan.Id}' became due before its cancellation was confirmed, so it may have been delivered."
+            );
+    }
 }
 
 /// <summary>The pending messages that a cancellation affects, the next one first.</summary>
