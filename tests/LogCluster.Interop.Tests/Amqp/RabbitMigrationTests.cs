@@ -106,6 +106,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         await new global::Amqp.SenderLink(session, "in", "/queues/bills").SendAsync(sent);
         await session.Connection.CloseAsync();
         await Migrate(from, to, "--definitions-only", "--execute").RunAsync();
+        await to.Api.ExpectAsync(201, "PUT permissions/shop/mover", """{"configure":".*","write":".*","read":".*"}""");
         const string Full = """{"pattern":"","priority":9,"definition":{"max-length":0,"overflow":"reject-publish"}}""";
         await to.Api.ExpectAsync(201, "PUT policies/shop/full", Full);
 
