@@ -30,6 +30,56 @@ public sealed class DeadLetterAccessTests : RabbitUserFixture
     }
 
     [Fact]
+    public void A_declared_one_stays_restricted_after_its_source_is_deleted()
+    {
+        DeclareSource();
+        Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true}""");
+        Poison();
+        Expect(204, "admin", "DELETE queues/bank/jobs");
+
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":"DLQ$"}""");
+        Node.Broker.Run(async () => Assert.Equal(AccessRefused, await (await OpenAsync("bank")).GetAsync("jobs.DLQ").RefusalAsync()));
+        Assert.Equal(1, CountOf("jobs.DLQ"));
+    }
+
+    [Fact]
+    public void Its_dead_letter_exchange_does_not_bypass_the_permission()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"DLQ$|ops","write":"ops|default","read":"DLQ$|ops"}""");
+        Node.Broker.Run(async () =>
+        {
+            var channel = await OpenAsync("bank");
+            await channel.DeclareAsync("ops");
+            await channel.DeclareAsync(
+                "jobs.DLQ",
+                new()
+                {
+                    ["x-message-ttl"] = 100,
+                    ["x-dead-letter-exchange"] = "",
+                    ["x-dead-letter-routing-key"] = "ops",
+                }
+            );
+        });
+        DeclareSource();
+        Poison();
+
+        Assert.Equal(0, CountOf("ops"));
+    }
+
+    [Fact]
+    public void Dead_letters_wait_while_a_temporary_queue_has_its_name()
+    {
+        DeclareSource();
+        Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true,"auto_delete":true}""");
+        Poison();
+        Assert.Equal(0, CountOf("jobs.DLQ"));
+
+        Expect(204, "admin", "DELETE queues/bank/jobs.DLQ");
+        Node.Wait(30);
+        Assert.Equal(1, CountOf("jobs.DLQ"));
+    }
+
+    [Fact]
     public void A_queue_that_only_has_the_suffix_is_not_restricted()
     {
         Expect(201, "admin", "PUT queues/bank/jobs.DLQ", """{"durable":true}""");
@@ -48,4 +98,23 @@ public sealed class DeadLetterAccessTests : RabbitUserFixture
 
         ErrorCode Fetch() => Node.Call(Requests.Fetch(12, "bank.jobs.DLQ-queue", default, 0), version: 12).Only().ErrorCode;
     }
+
+    private void DeclareSource() =>
+        Expect(201, "admin", "PUT queues/bank/jobs", """{"durable":true,"arguments":{"x-queue-type":"quorum"}}""");
+
+    /// <summary>Publishes a message, and returns it to the source until it exceeds the default delivery limit.</summary>
+    private void Poison()
+    {
+        const string Message = """{"properties":{},"routing_key":"jobs","payload":"secret","payload_encoding":"string"}""";
+        Expect(200, "admin", "POST exchanges/bank/amq.default/publish", Message);
+        for (var i = 0; i < 25; i++)
+            Expect(200, "admin", "POST queues/bank/jobs/get", """{"count":1,"ackmode":"reject_requeue_true","encoding":"auto"}""");
+        Node.Wait(15);
+        Assert.Equal(0, CountOf("jobs"));
+    }
+
+    private int CountOf(string queue) =>
+        Call("admin", $"POST queues/bank/{queue}/get", """{"count":9,"ackmode":"ack_requeue_true","encoding":"auto"}""")
+            .Json!.AsArray()
+            .Count;
 }

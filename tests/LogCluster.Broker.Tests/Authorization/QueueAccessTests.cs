@@ -193,6 +193,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqReque
             ["FindBindings"] = Bind,
             ["BindConsumerQueue"] = Bind,
             ["YieldsToTopic"] = Publish,
+            ["AddSource"] = Publish,
             ["Take"] = Consume,
             ["Skip"] = Park,
             ["DeleteQueue"] = Delete,

@@ -19,7 +19,10 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
     /// <summary>The source queues whose dead-letter queue is being created, each with the last failure reason.</summary>
     private readonly ConcurrentDictionary<Uuid, string?> _running = new();
 
-    /// <summary>Makes one attempt to create a queue's dead-letter queue. Throws <see cref="AmqpException"/> on failure.</summary>
+    /// <summary>
+    /// Makes one attempt to create a queue's dead-letter queue, or to restrict a declared one (<see cref="DeadLetterAccess"/>). Throws
+    /// <see cref="AmqpException"/> on failure.
+    /// </summary>
     public static Task CreateAsync(QueueFrontend frontend, AmqpQueue source, string name) =>
         DirectSession.UseAsync(
             frontend,
@@ -27,7 +30,11 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
             source.VirtualHost,
             user: "",
             session =>
-                session.DeclareAsync(name == source.Options.ParkingQueue ? QueueRequest.Parking(name) : QueueRequest.AutoCreating(name)),
+                frontend.Topology.FindQueue(source.VirtualHost, name) is { } declared
+                    ? session.AddSourceAsync(declared, source)
+                    : session.DeclareAsync(
+                        name == source.Options.ParkingQueue ? QueueRequest.Parking(name) : QueueRequest.AutoCreating(name)
+                    ),
             hasEveryPermission: source.Record.Owner.Length == 0 || RouteOwner.IsVirtualHost(source.Record.Owner)
         );
 
@@ -59,7 +66,7 @@ internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
             return true;
         try
         {
-            if (frontend.Topology.FindQueue(source.VirtualHost, name) is null)
+            if (frontend.Topology.FindQueue(source.VirtualHost, name) is not { } queue || !DeadLetterAccess.Remembers(queue, source))
                 await CreateAsync(frontend, source, name);
             return true;
         }

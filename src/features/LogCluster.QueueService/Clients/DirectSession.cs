@@ -1,6 +1,7 @@
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -98,6 +99,15 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     public Task DeclareAsync(ExchangeRequest request) => CallAsync(() => new ExchangeOperations(_session).DeclareAsync(request));
 
     public Task DeclareAsync(QueueRequest request) => CallAsync(() => new QueueOperations(_session).DeclareAsync(request));
+
+    /// <summary>Records that a queue receives the dead letters of another, which requires the permission to write them.</summary>
+    public Task AddSourceAsync(AmqpQueue queue, AmqpQueue source) =>
+        CallAsync(async () =>
+        {
+            var protection = queue.DirectProtection with { NeedsResource = queue.Protection.NeedsResource };
+            _session.Permissions.Require(queue, AclOperation.Write, protection);
+            (await _session.ChangeAsync(new QueueRecord { Id = queue.Id, ParkedFrom = [source.Name] })).ThrowIfRefused();
+        });
 
     public Task BindAsync(BindingRequest request) => CallAsync(() => new ExchangeOperations(_session).BindAsync(request));
 

@@ -23,9 +23,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     /// <summary>The user whose quota is charged for the forwarded copies.</summary>
     public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
 
-    /// <summary>The name of the queue's automatic dead-letter queue if it has not been created yet; otherwise null.</summary>
-    public string? MissingQueue =>
-        options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
+    /// <summary>The name of the queue's automatic dead-letter queue if it has yet to be created or restricted; otherwise null.</summary>
+    public string? MissingQueue => options.OwnDeadLetterQueue is { } name && FindPrepared(name) is null ? name : null;
 
     /// <summary>Whether unroutable dead letters are retained. Without a parking queue, they would block an automatic deletion.</summary>
     private bool RetainsUnroutable =>
@@ -83,9 +82,9 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         if (options.ParkingQueue is not { } name)
             return unroutable;
-        if (FindQueue(name) is not { } parking)
+        if (FindPrepared(name) is not { } parking)
             return create(queue) ? unroutable : new([], CannotCreate(name), unroutable.PauseMs);
-        var denial = FindDenial(queue.Record.Owner, [parking]);
+        var denial = FindDenial(queue.Record.Owner, [parking]) ?? FindRisk(parking);
         return new(denial is null ? [parking] : [], denial, unroutable.PauseMs);
     }
 
@@ -103,8 +102,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(keys));
         if ((FindDenial(entries) ?? FindTopicDenial(message)) is { } denial)
             return new(targets, denial);
-        if (entries is [] && options.OwnDeadLetterQueue is { } own)
-            return new(targets, CannotCreate(own));
+        if (options.OwnDeadLetterQueue is { } own && (FindPrepared(own) is { } ready ? FindRisk(ready) : CannotCreate(own)) is { } obstacle)
+            return new(targets, obstacle);
 
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.AreDeliverable)
@@ -151,6 +150,14 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
     private AmqpQueue? FindQueue(string name) => topology.FindQueue(queue.VirtualHost, name);
 
+    private AmqpQueue? FindPrepared(string name) => FindQueue(name) is { } found && DeadLetterAccess.Remembers(found, queue) ? found : null;
+
+    /// <summary>Returns why a declared queue cannot serve as an automatic dead-letter queue, or null.</summary>
+    private static string? FindRisk(AmqpQueue target) =>
+        (target.IsInMemory || target.Record.IsAutoDelete) && !new QueueArguments(target.Arguments).IsAutoCreated
+            ? $"the queue '{target.Name}' is temporary, and would lose them. Delete it, or declare it as durable"
+            : null;
+
     private static Sender? SenderOf(string caller) =>
         caller.Length == 0 ? null : new(RouteOwner.CallerOf(caller)!, AmqpContext.ClientId, "AMQP dead letters");
 
@@ -163,8 +170,10 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
             return null;
         var access = AmqpAccess.OfOwner(node.Services.Authorizer, stored, owner.Request);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);
+        // The virtual host owns only what the user was authorized for, and the source may be newer than the route.
+        var user = access with { HasEveryPermission = access.HasTag(AmqpAccess.Administrator) };
         foreach (var source in DeadLetterAccess.ProtectionsOf(queue, topology, node))
-            denial ??= access.FindDenial(AclOperation.Read, source);
+            denial ??= user.FindDenial(AclOperation.Read, source);
         foreach (var entry in entries)
             denial ??= access.FindDenial(AclOperation.Write, ProtectionOf(entry));
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";

@@ -82,7 +82,11 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             [
                 .. changed
                     .ParkedFrom.Union(queue.ParkedFrom, StringComparer.Ordinal)
-                    .Where(name => State.FindQueue(known.VirtualHost, name) is not null),
+                    .Where(name =>
+                        State.FindQueue(known.VirtualHost, name) is not null
+                        || name == AutoCreatedQueues.SourceOf(known.Name)
+                        || name == AutoCreatedQueues.ParkedSourceOf(known.Name)
+                    ),
             ];
             Write(changed.Id, changed);
         }
