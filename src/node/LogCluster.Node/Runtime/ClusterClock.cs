@@ -194,7 +194,7 @@ public sealed class ClusterClock(TimeProvider time)
     /// <param name="DeliveryOffsetMs">A wall clock offset that delays and TTLs already follow, although deletions do not.</param>
     private sealed record Estimate(long OffsetMs, bool IsConfirmed, long? DeliveryOffsetMs = null)
     {
-        /// <summary>Whether the previous process stopped after a step of its clock that nobody had accepted.</summary>
+        /// <summary>Whether the previous process stopped after a clock step that was not accepted.</summary>
         public bool FollowsRejectedStep { get; init; }
     }
 }
