@@ -157,26 +157,6 @@ public sealed class TcpFramesTests
     }
 
     [Fact]
-    public async Task Bytes_that_a_stalled_reader_did_not_accept_reach_no_other_connection()
-    {
-        await using var server = new TestServer();
-        server.Handler = request =>
-        {
-            var frame = Frame.Begin();
-            frame.WriteNullableRecords(new RecordData(new FileRegion(request.Length == 0 ? Bytes(20_000_000, 1) : Bytes(700_000, 2))));
-            return Task.FromResult<WireWriter?>(frame);
-        };
-        using var stalled = await server.ConnectSocketAsync(receiveBufferBytes: 8_192);
-        await stalled.SendAsync(Size(0));
-        await Wait.UntilAsync(() => stalled.Available > 0);
-
-        using var channel = await server.ConnectAsync();
-        await channel.SendAsync(TestServer.FrameOf([1]));
-        using var received = await channel.ReceiveAsync();
-        Assert.Equal([.. Size(700_000), .. Bytes(700_000, 2)], received!.Span.ToArray());
-    }
-
-    [Fact]
     public async Task Only_a_large_region_is_sent_from_its_file()
     {
         var (large, small) = (new FileRegion(Bytes(100_000)), new FileRegion(Bytes(1_000)));

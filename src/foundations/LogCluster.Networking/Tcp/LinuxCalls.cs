@@ -45,13 +45,4 @@ internal static unsafe partial class LinuxCalls
 
     [LibraryImport("libc", EntryPoint = "sendfile", SetLastError = true)]
     public static partial nint SendFile(SafeHandle socket, SafeHandle file, ref long position, nint length);
-
-    [LibraryImport("libc", EntryPoint = "splice")]
-    public static unsafe partial nint Splice(SafeHandle from, long* fromPosition, SafeHandle to, long* toPosition, nint length, uint flags);
-
-    [LibraryImport("libc", EntryPoint = "pipe2")]
-    public static partial int CreatePipe(Span<int> ends, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fcntl")]
-    public static partial int ControlFile(int descriptor, int command, int argument);
 }

@@ -22,9 +22,6 @@ internal sealed class PolledSocket : IFileTransport
     /// </summary>
     private bool _mayHaveMore;
 
-    /// <summary>Whether the socket accepted the whole last file range. Otherwise, most of a spliced range would be discarded.</summary>
-    private bool _keepsUp = true;
-
     /// <summary>
     /// Takes ownership of a connected or connecting socket. Avoid .NET asynchronous calls on the socket, or each event will also wake a
     /// runtime thread.
@@ -67,10 +64,7 @@ internal sealed class PolledSocket : IFileTransport
 
     public ValueTask<int> SendAsync(SafeFileHandle file, long position, int length)
     {
-        var sent = _keepsUp ? SplicePipe.TrySend(file, position, length, _handle) : 0;
-        if (sent == 0)
-            sent = CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
-        _keepsUp = sent == length;
+        var sent = CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
         if (sent == 0)
             throw new EndOfStreamException("A file ends before the bytes that a response has announced.");
         return sent == NotReady ? WaitToSendAsync() : new(sent);
