@@ -3,7 +3,8 @@ namespace LogCluster.Interop.Nodes;
 /// <summary>Both write paths of the journal, on a real node.</summary>
 public sealed class JournalTests
 {
-    private const int RecordCount = 3_000;
+    /// <summary>These commits fit into the first journal file. Once that is full, the node flushes the segment.</summary>
+    private const int RecordCount = 200;
 
     [Theory]
     [InlineData(true)]
