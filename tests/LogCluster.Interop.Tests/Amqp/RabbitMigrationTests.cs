@@ -139,6 +139,18 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         await from.Api.ExpectAsync(201, "PUT vhosts/shop");
         await from.Api.ExpectAsync(204, "POST definitions", Definitions);
         await MoveAmqp10Async(from, to);
+        await MoveMixedAsync(from, to);
+    }
+
+    [Fact]
+    public async Task The_messages_of_both_protocols_keep_their_properties_and_their_order()
+    {
+        await using var first = await AmqpNodes.StartAsync(1);
+        await using var second = await AmqpNodes.StartAsync(1);
+        using Side from = new(first.AmqpPorts[0], first.ApiPorts[0]),
+            to = new(second.AmqpPorts[0], second.ApiPorts[0]);
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        await MoveMixedAsync(from, to);
     }
 
     [Fact]
@@ -314,6 +326,43 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
             message.ApplicationProperties = new() { ["size"] = (ushort)7 };
             await sender.SendAsync(message);
         }
+    }
+
+    /// <summary>Moves a queue in which both protocols alternate, and a quorum queue that discards every requeued message.</summary>
+    private static async Task MoveMixedAsync(Side from, Side to)
+    {
+        const string Strict = """{"durable":true,"arguments":{"x-queue-type":"quorum","x-delivery-limit":0}}""";
+        await from.Api.ExpectAsync(201, "PUT queues/shop/strict", Strict);
+        await from.Api.ExpectAsync(201, "PUT queues/shop/mixed", """{"durable":true}""");
+        await using var old = await from.ConnectAsync();
+        await FillAsync(old, "", "strict", 3);
+        var session = await from.OpenAmqp10Async();
+        var (sender, subjects) = (new global::Amqp.SenderLink(session, "in", "/queues/mixed"), new List<string?>());
+        foreach (var plainCount in (int[])[300, 1, 0, 2, 1])
+        {
+            await FillAsync(old, "", "mixed", plainCount);
+            using var message = new global::Amqp.Message("letter");
+            message.Properties = new() { Subject = $"after {subjects.Count}" };
+            await sender.SendAsync(message);
+            subjects.AddRange([.. Enumerable.Repeat<string?>(null, plainCount), message.Properties.Subject]);
+        }
+
+        await session.Connection.CloseAsync();
+        await Migrate(from, to, "--queue", "mixed", "--queue", "strict", "--execute").RunAsync();
+
+        await using var moved = await to.ConnectAsync();
+        Assert.Equal(3u, await moved.Channel.MessageCountAsync("strict"));
+        session = await to.OpenAmqp10Async();
+        var receiver = new global::Amqp.ReceiverLink(session, "out", "/queues/mixed");
+        foreach (var subject in subjects)
+        {
+            using var message = await receiver.ReceiveAsync(Wait.DefaultTimeout);
+            Assert.Equal(subject, message.Properties?.Subject);
+            receiver.Accept(message);
+        }
+
+        await session.Connection.CloseAsync();
+        Assert.Equal(0u, await moved.Channel.MessageCountAsync("mixed"));
     }
 
     private static async Task<List<string>> FillAsync(AmqpClient client, string exchange, string key, int count)

@@ -5,14 +5,16 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// Migrates a queue over AMQP 1.0 if AMQP 0-9-1 would lose content of its first message. Each protocol loses properties of the other's
-/// messages, and a broker does not reveal which one a publisher used. As in <see cref="QueueMove"/>, the source retains each message until
-/// the target has accepted it. Single use.
+/// Migrates the messages of a queue whose content AMQP 0-9-1 would lose. Each protocol loses properties of the other's messages, and a
+/// broker does not reveal which one a publisher used. So this class reads the messages first, and requeues those that AMQP 0-9-1 can move.
+/// As in <see cref="QueueMove"/>, the source retains each message until the target has accepted it. Single use.
+/// <para>
+/// A quorum queue counts each requeue towards its delivery limit. Its first message therefore selects the protocol for all messages.
+/// </para>
 /// </summary>
 internal sealed class Amqp10Move(SourceQueue queue, MigrationEndpoint source, MigrationEndpoint target)
 {
     private const uint BatchCount = 250;
-    private const int FirstAcquirerField = 3;
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
 
@@ -26,36 +28,66 @@ internal sealed class Amqp10Move(SourceQueue queue, MigrationEndpoint source, Mi
         PropertyField.ReplyToGroupId,
     ];
 
+    /// <summary>How many messages the next read inspects. It shrinks while the protocols alternate.</summary>
+    private uint _inspectedCount = queue.IsQuorum ? 1 : BatchCount;
+
     public long MovedCount { get; private set; }
 
-    /// <summary>Moves about <c>waiting</c> messages, or returns false if the queue must move over AMQP 0-9-1.</summary>
+    /// <summary>
+    /// Moves the first messages that require AMQP 1.0, up to about <paramref name="countMax"/>. Returns how many of the following messages
+    /// must move over AMQP 0-9-1 before the next call: 0 if this call has finished the queue, and <see cref="long.MaxValue"/> for all.
+    /// </summary>
     /// <param name="countAsync">Counts the ready messages at the source.</param>
-    public async Task<bool> TryRunAsync(long waiting, Func<Task<uint>> countAsync, Progress progress, CancellationToken stop)
+    public async Task<long> MoveLeadingAsync(long countMax, Func<Task<uint>> countAsync, Progress progress, CancellationToken stop)
     {
         await using var reading = await source.TryAttachAsync(queue, isReceiver: true, stop);
-        if (reading is null || await reading.ReceiveAsync(1) is not [var first] batch)
-            return false;
-        if (!RequiresAmqp10(first))
+        if (reading is null || await reading.ReceiveAsync(_inspectedCount) is not [var first, ..] batch)
+            return long.MaxValue;
+        if (RequiresAmqp10(first))
         {
-            await reading.SettleAsync(first, Descriptor.Released);
-            await reading.CloseAsync();
-            // The release counts as a delivery, so a quorum queue may have discarded a message that was at its limit.
-            if (queue.IsQuorum && first[Descriptor.Header][FirstAcquirerField].Flag != true && await countAsync() < waiting)
-                await RescueAsync(first, stop);
-            return false;
+            await using var writing = await AttachTargetAsync(stop);
+            var endCount = MovedCount + countMax;
+            while (batch.TakeWhile(message => queue.IsQuorum || RequiresAmqp10(message)).ToList() is [_, ..] leading)
+            {
+                await ForwardAsync(leading, reading, writing, stop);
+                progress.Add(leading.Count);
+                batch = batch[leading.Count..];
+                _inspectedCount = Math.Min(BatchCount, 2 * _inspectedCount);
+                if (batch is [] && MovedCount < endCount && !stop.IsCancellationRequested)
+                    batch = await reading.ReceiveAsync(_inspectedCount);
+            }
+
+            await writing.CloseAsync();
         }
 
-        await using var writing = await AttachTargetAsync(stop);
-        while (batch.Count > 0)
-        {
-            await ForwardAsync(batch, reading, writing, stop);
-            progress.Add(batch.Count);
-            batch = MovedCount < waiting && !stop.IsCancellationRequested ? await reading.ReceiveAsync(BatchCount) : [];
-        }
-
+        foreach (var message in batch)
+            await reading.SettleAsync(message, Descriptor.Released);
         await reading.CloseAsync();
-        await writing.CloseAsync();
-        return true;
+        if (queue.IsQuorum && batch is [_])
+        {
+            // The queue discards a requeued message that was at its delivery limit.
+            if (!await ReturnsAsync(countMax, countAsync))
+                await RescueAsync(first, stop);
+            return long.MaxValue;
+        }
+
+        var plainCount = batch.TakeWhile(message => !RequiresAmqp10(message)).Count();
+        _inspectedCount = (uint)Math.Clamp(2 * plainCount, 1, BatchCount);
+        return plainCount;
+    }
+
+    /// <summary>Returns whether a requeued message is ready again. A quorum queue applies a requeue asynchronously.</summary>
+    private static async Task<bool> ReturnsAsync(long expectedCount, Func<Task<uint>> countAsync)
+    {
+        const int ChecksMax = 10;
+        for (var checks = 0; checks < ChecksMax; checks++)
+        {
+            if (await countAsync() >= expectedCount)
+                return true;
+            await Task.Delay(RetryInterval, CancellationToken.None);
+        }
+
+        return false;
     }
 
     /// <summary>Returns whether a message has content that no AMQP 0-9-1 publisher can produce.</summary>

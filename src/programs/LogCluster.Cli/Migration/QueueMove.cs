@@ -12,7 +12,7 @@ namespace LogCluster.Cli.Migration;
 /// loses nothing, and duplicates at most one batch. Single use.
 /// </summary>
 /// <param name="user">The user at the target.</param>
-/// <param name="amqp10">Moves the queue instead if it contains AMQP 1.0 messages.</param>
+/// <param name="amqp10">Moves the messages that require AMQP 1.0.</param>
 internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedChannel target, string user, Amqp10Move amqp10)
 {
     /// <summary>The header or annotation that replaces the user id of another user.</summary>
@@ -25,11 +25,13 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>The messages received from the source. The prefetch count limits their number.</summary>
-    private readonly Channel<BasicGetResult> _delivered = Channel.CreateUnbounded<BasicGetResult>();
+    /// <summary>The messages that the current consumer has received. The prefetch count limits their number.</summary>
+    private Channel<BasicGetResult> _delivered = Channel.CreateUnbounded<BasicGetResult>();
     private string? _detour;
     private long _movedCount;
     private bool _hasWarned;
+
+    private long MovedCount => _movedCount + amqp10.MovedCount;
 
     /// <summary>Returns the name of the temporary exchange for migrating messages whose routing key differs from the queue name.</summary>
     public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
@@ -46,49 +48,72 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         try
         {
             var waiting = await source.MessageCountAsync(queue.Name, stop);
-
-            // The end of a consumer would delete an auto-delete queue with the rest of its messages.
-            if (
-                waiting > 0
-                && !queue.IsAutoDelete
-                && await amqp10.TryRunAsync(waiting, () => source.MessageCountAsync(queue.Name, stop), progress, stop)
-            )
-                waiting = 0;
-            var consumer = waiting == 0 || queue.IsAutoDelete ? null : await ConsumeAsync();
-            while (_movedCount < waiting && await (consumer is null ? GetAsync(stop) : ReceiveAsync(stop)) is [_, ..] batch)
+            while (MovedCount < waiting && !stop.IsCancellationRequested)
             {
+                // The end of a link or a consumer would delete an auto-delete queue with the rest of its messages.
+                var count = queue.IsAutoDelete
+                    ? long.MaxValue
+                    : await amqp10.MoveLeadingAsync(waiting - MovedCount, () => source.MessageCountAsync(queue.Name, stop), progress, stop);
+                if (count == long.MaxValue)
+                    await MoveAllAsync(waiting, progress, stop);
+                if (count is 0 or long.MaxValue || await ReceiveFirstAsync((int)count, stop) is not [_, ..] batch)
+                    break;
                 await ForwardAsync(batch, stop);
                 progress.Add(batch.Count);
             }
 
-            if (consumer is not null)
-            {
-                await source.BasicCancelAsync(consumer, cancellationToken: CancellationToken.None);
-                await foreach (var batch in _delivered.Reader.ReadAllAsync(CancellationToken.None).Chunk(BatchCount))
-                    await ForwardAsync([.. batch], stop);
-            }
-
             var rest = await source.QueueDeclarePassiveAsync(queue.Name, CancellationToken.None);
-            return new(_movedCount + amqp10.MovedCount, rest.MessageCount, rest.ConsumerCount, Fault: null);
+            return new(MovedCount, rest.MessageCount, rest.ConsumerCount, Fault: null);
         }
         catch (Exception e) when (e is RabbitMQClientException or IOException or AmqpException)
         {
             var reason = (target.Channel.CloseReason ?? source.CloseReason)?.ReplyText ?? e.Message;
-            return new(_movedCount + amqp10.MovedCount, Left: null, Consumers: null, reason);
+            return new(MovedCount, Left: null, Consumers: null, reason);
         }
     }
 
-    private async Task<string> ConsumeAsync()
+    /// <summary>Moves messages over AMQP 0-9-1 until the total has reached about <paramref name="endCount"/>.</summary>
+    private async Task MoveAllAsync(long endCount, Progress progress, CancellationToken stop)
+    {
+        var consumer = queue.IsAutoDelete ? null : await ConsumeAsync(BatchCount);
+        while (MovedCount < endCount && await (consumer is null ? GetAsync(stop) : ReceiveAsync(stop)) is [_, ..] batch)
+        {
+            await ForwardAsync(batch, stop);
+            progress.Add(batch.Count);
+        }
+
+        if (consumer is not null && await CancelAsync(consumer) is [_, ..] last)
+            await ForwardAsync(last, stop);
+    }
+
+    /// <summary>Receives at most so many messages. The prefetch count enforces that, because nothing is acknowledged meanwhile.</summary>
+    private async Task<List<BasicGetResult>> ReceiveFirstAsync(int count, CancellationToken stop)
+    {
+        var (consumer, received) = (await ConsumeAsync((ushort)count), new List<BasicGetResult>());
+        while (received.Count < count && await ReceiveAsync(stop) is [_, ..] batch)
+            received.AddRange(batch);
+        return [.. received, .. await CancelAsync(consumer)];
+    }
+
+    /// <summary>Cancels the consumer, and returns the messages that it has received since the last batch.</summary>
+    private async Task<List<BasicGetResult>> CancelAsync(string consumer)
+    {
+        await source.BasicCancelAsync(consumer, cancellationToken: CancellationToken.None);
+        return await _delivered.Reader.ReadAllAsync(CancellationToken.None).ToListAsync(CancellationToken.None);
+    }
+
+    private async Task<string> ConsumeAsync(ushort prefetchCount)
     {
         var consumer = new AsyncEventingBasicConsumer(source);
+        var delivered = (_delivered = Channel.CreateUnbounded<BasicGetResult>()).Writer;
         consumer.ReceivedAsync += (_, got) =>
             Task.FromResult(
-                _delivered.Writer.TryWrite(
+                delivered.TryWrite(
                     new(got.DeliveryTag, got.Redelivered, got.Exchange, got.RoutingKey, 0, got.BasicProperties, got.Body.ToArray())
                 )
             );
-        consumer.UnregisteredAsync += (_, _) => Task.FromResult(_delivered.Writer.TryComplete());
-        await source.BasicQosAsync(prefetchSize: 0, BatchCount, global: false);
+        consumer.UnregisteredAsync += (_, _) => Task.FromResult(delivered.TryComplete());
+        await source.BasicQosAsync(prefetchSize: 0, prefetchCount, global: false);
         return await source.BasicConsumeAsync(queue.Name, autoAck: false, consumer);
     }
 
