@@ -58,6 +58,8 @@ public sealed class OutageWatch(Func<MetadataImage?> findImage, LiveConfig confi
         if (latestMs < _currentMs)
             _former = (Math.Max(_former.UpToMs, _currentMs), monotonicMs);
         _currentMs = latestMs;
+        // Without an outage, expiry must resume once the grace period has passed.
+        Invariant.Check(_startsMs.Count > 0 || _currentMs == None);
     }
 
     /// <summary>Returns the wall-clock time up to which a producer's last append prevents its expiry.</summary>
