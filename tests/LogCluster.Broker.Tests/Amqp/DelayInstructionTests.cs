@@ -191,6 +191,22 @@ public sealed class DelayInstructionTests
     }
 
     [Fact]
+    public void An_exchange_with_its_arguments_rejects_an_instruction_without_an_id()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await DeclareAsync(channel, ("x-message-deduplication", true));
+            var half = new Table
+            {
+                ["message-id"] = "17",
+                ["headers"] = new Table { ["x-action"] = "prepare" },
+            };
+            Assert.Equal(406, await channel.PublishAsync("later", "", "", half).RefusalAsync());
+        });
+    }
+
+    [Fact]
     public void Other_exchange_types_reject_its_arguments()
     {
         using var broker = AmqpNodes.One();

@@ -246,6 +246,8 @@ internal sealed class ChannelPublisher
     {
         if (exchange.DelayQueue is null || _session.Topology.DelayQueueOf(exchange) is not { HasEnvelopes: false } delayQueue)
             return null;
+        if (DelayInstructions.LacksId(properties, delayQueue))
+            throw AmqpException.Precondition($"the header {QueueHeaders.Action} requires the header {QueueHeaders.MessageId}");
         if (DelayInstructions.ActionOf(properties) is not { } action)
             return DelayInstructions.Deduplicates(delayQueue) && !DelayInstructions.IdOf(properties).IsEmpty ? delayQueue : null;
         if (Node.Image.FindObstacle(ReleaseLevel.V013) is { } obstacle)

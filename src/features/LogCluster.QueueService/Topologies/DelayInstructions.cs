@@ -38,8 +38,19 @@ internal static class DelayInstructions
     /// a known value and the header <c>x-message-id</c>.
     /// </summary>
     public static string? ActionOf(MessageProperties properties) =>
+        KnownActionOf(properties) is { } action && !MessageProperties.BytesOf(properties.FindHeader(QueueHeaders.MessageId)).IsEmpty
+            ? action
+            : null;
+
+    /// <summary>
+    /// Returns whether a message has an instruction without its id. Only the arguments of an exchange show that <c>x-action</c> is not the
+    /// application's own header.
+    /// </summary>
+    public static bool LacksId(MessageProperties properties, AmqpQueue delayQueue) =>
+        KnownActionOf(properties) is not null && ActionOf(properties) is null && delayQueue.Arguments.Fields.Any();
+
+    private static string? KnownActionOf(MessageProperties properties) =>
         properties.FindHeader(QueueHeaders.Action)?.Text is var action and ("cancel" or "replace" or "prepare" or "commit" or "rollback")
-        && !MessageProperties.BytesOf(properties.FindHeader(QueueHeaders.MessageId)).IsEmpty
             ? action
             : null;
 
