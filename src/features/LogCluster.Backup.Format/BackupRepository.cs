@@ -4,7 +4,7 @@ namespace LogCluster.Backup.Format;
 
 /// <summary>
 /// The object store location that contains the backups of any number of clusters. Keys are relative to it. A store failure or timeout
-/// throws <see cref="IOException"/>, and a missing or truncated object <see cref="InvalidDataException"/>.
+/// throws <see cref="IOException"/>, and a missing, archived or truncated object <see cref="InvalidDataException"/>.
 /// </summary>
 /// <param name="stop">Fails all object store calls when cancelled.</param>
 public sealed class BackupRepository(BucketAddress address, IObjectStore store, TimeProvider time, CancellationToken stop)
@@ -90,6 +90,10 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
         catch (FileNotFoundException e)
         {
             throw new InvalidDataException($"{address}/{key} is missing", e);
+        }
+        catch (ArchivedObjectException e)
+        {
+            throw new InvalidDataException($"{address}/{key} is archived, and must be restored in the object store", e);
         }
 
         return count;

@@ -102,6 +102,12 @@ public sealed class ExtentReader(BackupArchive archive, Uuid topicId, MemoryBudg
     }
 }
 
+/// <summary>Identifies an extent within a backup.</summary>
+public readonly record struct ExtentId(Uuid TopicId, string Pack, int Position)
+{
+    public static ExtentId Of(Uuid topicId, Extent extent) => new(topicId, extent.Pack, extent.Position);
+}
+
 /// <summary>One downloaded extent.</summary>
 /// <param name="Damage">Names the missing or corrupt object; null if the batches match their checksum.</param>
 public readonly record struct LoadedExtent(Extent Extent, Memory<byte> Batches, string? Damage);

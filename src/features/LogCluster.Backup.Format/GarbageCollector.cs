@@ -1,4 +1,5 @@
 using LogCluster.Core.Waiting;
+using LogCluster.Storage.Objects;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Format;
@@ -11,39 +12,55 @@ namespace LogCluster.Backup.Format;
 /// only the first restore point of each consecutive run must be read.
 /// </para>
 /// </summary>
-public sealed class GarbageCollector(BackupArchive archive)
+/// <param name="corrupt">The extents that scrubbing could not read. Those that are still referenced count as missing.</param>
+public sealed class GarbageCollector(BackupArchive archive, IReadOnlySet<ExtentId>? corrupt = null)
 {
     private const int DeletionsAtOnce = 16;
 
     private readonly Dictionary<Uuid, Marks> _topics = [];
     private readonly HashSet<RoundId> _unreadRounds = [];
+    private readonly List<LastCopy> _lastCopies = [];
 
-    /// <summary>The number of missing or truncated objects, and of unreadable indexes. Valid after the sweep.</summary>
-    public int MissingCount => _topics.Values.Sum(marks => marks.Unseen.Count + marks.Unreadable.Count);
+    /// <summary>The number of referenced objects that are missing, truncated, archived or corrupt. Valid after the sweep.</summary>
+    public int MissingCount =>
+        _topics.Values.Sum(marks => marks.Unseen.Keys.Union(marks.Corrupt.Select(id => HashOf(id.Pack))).Count() + marks.Unreadable.Count)
+        + _lastCopies.Where(copy => !copy.HasRestorePoint).DistinctBy(copy => copy.Item.TimeMs).Count();
+
+    /// <summary>The corrupt extents that the marked restore points reference.</summary>
+    public IEnumerable<ExtentId> Corrupt => _topics.Values.SelectMany(marks => marks.Corrupt);
 
     /// <summary>
-    /// The error of a failed deletion, or null. After a failure, the collector stops deleting but still checks for missing objects.
+    /// Why the collector has stopped deleting, or null. It still checks for missing objects.
     /// </summary>
     public string? Problem { get; private set; }
 
     /// <summary>Marks the objects of the retained restore points, which are in write order.</summary>
     public async Task MarkAsync(IEnumerable<RestorePointName> retained, StoredPoint newest)
     {
-        // These contain the only copies of deleted topics, so all of their objects are checked.
-        var lastCopies = newest.Point.Deleted.Select(item => item.TimeMs).ToHashSet();
         RoundId? covered = null;
         foreach (var name in retained)
         {
             var follows = covered == name.Round with { Number = name.Round.Number - 1 };
             var stored =
                 name == newest.Name ? newest
-                : follows && !lastCopies.Contains(name.TimeMs) ? null
-                : await archive.ReadFirstAsync([name]);
+                : follows ? null
+                : await TryReadAsync(name);
             covered = follows || stored is not null ? name.Round : null;
             if (stored is null)
                 _unreadRounds.Add(name.Round);
             foreach (var topic in stored?.Point.Topics ?? [])
                 await MarkAsync(topic);
+        }
+    }
+
+    /// <summary>Marks the last copies of deleted topics and queues, so that the sweep checks all of their objects.</summary>
+    public async Task MarkLastCopiesAsync(List<DeletedItem> items)
+    {
+        await foreach (var copy in LastCopies.ReadAsync(archive, items))
+        {
+            _lastCopies.Add(copy);
+            if (copy.Topic is not null)
+                await MarkAsync(copy.Topic);
         }
     }
 
@@ -67,7 +84,9 @@ public sealed class GarbageCollector(BackupArchive archive)
                 .Select(one => one.Name)
                 .Where(name => marks.Unreadable.Count == 0 && !marks.Unseen.ContainsKey(HashOf(name)) && IsOld(name))
                 .ToList();
-            foreach (var whole in listed.Where(one => one.LengthBytes >= marks.Unseen.GetValueOrDefault(HashOf(one.Name))))
+            foreach (
+                var whole in listed.Where(one => !one.IsArchived && one.LengthBytes >= marks.Unseen.GetValueOrDefault(HashOf(one.Name)))
+            )
                 marks.Unseen.Remove(HashOf(whole.Name));
             await DeleteAsync(archive.TopicsPrefix + directory, garbage);
         }
@@ -82,11 +101,28 @@ public sealed class GarbageCollector(BackupArchive archive)
         var (marks, damaged) = (_topics[topic.Id], new HashSet<int>());
         if (topic.Indexes.Exists(index => marks.Unreadable.Contains(index.Name)))
             return [.. topic.Partitions.Select(partition => partition.Index)];
-        if (marks.Unseen.Count == 0)
+        if (marks.Unseen.Count + marks.Corrupt.Count == 0)
             return damaged;
         await foreach (var page in new ExtentIndex(archive, topic).ReadWholeAsync((gap, _) => damaged.Add(gap.Partition)))
-            damaged.UnionWith(page.Where(extent => marks.Unseen.ContainsKey(HashOf(extent.Pack))).Select(extent => extent.Partition));
+            damaged.UnionWith(page.Where(IsMissing).Select(extent => extent.Partition));
         return damaged;
+
+        bool IsMissing(Extent extent) =>
+            extent.LengthBytes > 0
+            && (marks.Unseen.ContainsKey(HashOf(extent.Pack)) || marks.Corrupt.Contains(ExtentId.Of(topic.Id, extent)));
+    }
+
+    /// <summary>Returns the deleted topics and queues whose marked last copy is incomplete. Valid after the sweep.</summary>
+    public async Task<List<DeletedItem>> FindLostAsync()
+    {
+        var lost = new List<DeletedItem>();
+        foreach (var (item, hasRestorePoint, topic) in _lastCopies)
+        {
+            if (!hasRestorePoint || (topic is not null && (await FindDamagedAsync(topic)).Count > 0))
+                lost.Add(item);
+        }
+
+        return lost;
     }
 
     /// <summary>Hashes an object name with FNV-1a. A hash collision cannot cause a live object to be deleted.</summary>
@@ -104,6 +140,21 @@ public sealed class GarbageCollector(BackupArchive archive)
             .Partitions.Zip(after.Partitions)
             .All(pair => (pair.First.Generation, pair.First.StartOffset).CompareTo((pair.Second.Generation, pair.Second.StartOffset)) <= 0);
 
+    private async Task<StoredPoint?> TryReadAsync(RestorePointName name)
+    {
+        try
+        {
+            return await archive.ReadAsync(name);
+        }
+        catch (InvalidDataException e)
+        {
+            // Unlike a corrupt restore point, an archived one can become readable again, and then requires its objects.
+            if (e.InnerException is ArchivedObjectException)
+                Problem ??= e.Message;
+            return null;
+        }
+    }
+
     private async Task MarkAsync(SavedTopic topic)
     {
         if (!_topics.TryGetValue(topic.Id, out var marks))
@@ -115,7 +166,12 @@ public sealed class GarbageCollector(BackupArchive archive)
             {
                 var extents = await new ExtentIndex(archive, topic).ReadAsync(index);
                 foreach (var extent in extents.Where(extent => extent.LengthBytes > 0))
+                {
                     marks.Require(HashOf(extent.Pack), extent.Position + extent.LengthBytes);
+                    if (corrupt?.Contains(ExtentId.Of(topic.Id, extent)) == true)
+                        marks.Corrupt.Add(ExtentId.Of(topic.Id, extent));
+                }
+
                 if (index is not null)
                     marks.Require(HashOf(index.Name), lengthBytes: 0);
             }
@@ -149,6 +205,8 @@ public sealed class GarbageCollector(BackupArchive archive)
         public Dictionary<ulong, int> Unseen { get; } = [];
 
         public HashSet<string> Unreadable { get; } = new(StringComparer.Ordinal);
+
+        public HashSet<ExtentId> Corrupt { get; } = [];
 
         public SavedTopic? Last { get; set; }
 

@@ -42,8 +42,11 @@ public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long Keep
         }
     }
 
-    /// <summary>Returns whether a steady time is within the retention period; false for 0, which means unknown.</summary>
-    public bool IsRecent(long steadyMs) => steadyMs != 0 && SteadyMs - steadyMs < KeepMs;
+    /// <summary>Returns the deleted topics and queues whose last copies have not expired.</summary>
+    public List<RestorePoint.DeletedItem> FindRestorable() =>
+        Newest.Point.Deleted.FindAll(item =>
+            IsRecent(item.LostAtMs) || (item.TimeMs <= Newest.Point.TimeMs && Newest.Point.TimeMs - item.TimeMs < KeepMs)
+        );
 
     /// <summary>Returns the round from which all objects are retained, because a delayed restore point may still reference them.</summary>
     public RoundId FindHorizon(List<RestorePointName> names) => names[FindLastOlder(names, Math.Min(KeepMs, DayMs))].Round;
@@ -53,6 +56,9 @@ public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long Keep
     /// </summary>
     private int FindLastOlder(List<RestorePointName> names, long ageMs) =>
         Math.Max(0, names.TakeWhile(name => SteadyMs - SteadyMsOf(name) >= ageMs && !Newest.Name.Round.IsBefore(name.Round)).Count() - 1);
+
+    /// <summary>Returns whether a steady time is within the retention period; false for 0, which means unknown.</summary>
+    private bool IsRecent(long steadyMs) => steadyMs != 0 && SteadyMs - steadyMs < KeepMs;
 
     private long SteadyMsOf(RestorePointName name) =>
         name.TimeMs - (Newest.Point.ClockSteps.FindLast(step => !name.Round.IsBefore(new(step.Epoch, step.Number)))?.SkewMs ?? 0);

@@ -121,6 +121,7 @@ public static class EventIds
     public const int BackupForked = 3065;
     public const int BackupDamaged = 3066;
     public const int TransactionIndexRepaired = 3067;
+    public const int LastBackupDamaged = 3075;
     public const int StandbyRoleChanged = 3200;
     public const int StandbyDelayed = 3201;
     public const int StandbyTopicBlocked = 3202;

@@ -149,7 +149,11 @@ public sealed class S3Store(S3Address location) : IObjectStore
                 throw new IOException($"{location} has truncated a listing without a new continuation token");
             yield return
             [
-                .. (page.S3Objects ?? []).Select(one => new ListedObject(one.Key[prefix.Length..], one.Size ?? long.MaxValue)),
+                .. (page.S3Objects ?? []).Select(one => new ListedObject(
+                    one.Key[prefix.Length..],
+                    one.Size ?? long.MaxValue,
+                    IsArchived(one)
+                )),
                 .. (page.CommonPrefixes ?? []).Select(key => new ListedObject(key[prefix.Length..], 0)),
             ];
             request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
@@ -188,6 +192,9 @@ public sealed class S3Store(S3Address location) : IObjectStore
     /// Whether the endpoint uses TLS. TLS and the MD5 digest then protect the payload, so payload signing is skipped to save time.
     /// </summary>
     private bool IsEncrypted => location.Endpoint is null or { Scheme: "https" };
+
+    private static bool IsArchived(S3Object listed) =>
+        listed.StorageClass == S3StorageClass.Glacier || listed.StorageClass == S3StorageClass.DeepArchive;
 
     private static MemoryStream StreamOf(ReadOnlyMemory<byte> bytes) =>
         MemoryMarshal.TryGetArray(bytes, out var array)
@@ -235,6 +242,10 @@ public sealed class S3Store(S3Address location) : IObjectStore
         catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
         {
             throw new FileNotFoundException($"{location} has no such object", e);
+        }
+        catch (AmazonS3Exception e) when (e.ErrorCode == "InvalidObjectState")
+        {
+            throw new ArchivedObjectException($"{location} responded with {e.ErrorCode}, because a lifecycle rule archived the object", e);
         }
         catch (AmazonServiceException e) when (e.ErrorCode is { Length: > 0 })
         {

@@ -111,6 +111,9 @@ public static class FindingText
             Finding.BackupDamaged { AffectsLatest: true } => "backup objects are missing or corrupt, and are being uploaded again",
             Finding.BackupDamaged f => $"earlier restore points lack {Plural.Of(f.MissingCount, "object")}. "
                 + "Check the bucket's lifecycle rules, and run: logctl backup verify ADDRESS --at TIME",
+            Finding.LastBackupDamaged f =>
+                $"the last backup of the deleted {Excerpt.OfNames(f.Topics)} has missing, corrupt or archived objects. Recover them in "
+                    + "the object store, or restore the intact records: logctl restore topic NAME --skip-damaged",
             Finding.BackupWithoutKey => "the backup has no key, so it omits user credentials. Add one: logctl backup start --key-file FILE",
             Finding.StandbySummary { Role: StandbyRole.Fenced } => "this former primary is fenced",
             Finding.StandbySummary f => $"{(f.Role == StandbyRole.Following ? "following" : "taking over from")} {f.Source}"

@@ -180,6 +180,25 @@ public sealed class BackupMaintenanceTests
     }
 
     [Fact]
+    public void A_restore_point_does_not_expire_between_its_preview_and_its_restore()
+    {
+        using var cluster = WithBackup(1, Brief);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            var timeMs = (await cluster.OperateAsync(RpcCalls.PreviewRestore, TopicNamed(Name, "copy"))).Restore!.TimeMs;
+            await connection.TrimAsync(3);
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+            await cluster.RestoreAsync(TopicNamed(Name, "copy", timeMs));
+            Assert.Equal(ValuesOf(0, 3), await connection.ReadCommittedAsync("copy"));
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.True((await cluster.StatusAsync()).OldestMs > timeMs);
+        });
+    }
+
+    [Fact]
     public void The_lock_of_another_cluster_protects_its_restore_point()
     {
         using var cluster = WithBackup(1, Brief);

@@ -56,6 +56,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Backups/RestoreComparisonTests.cs", ["restore.origin"]),
         ("LogCluster.Broker.Tests/Producing/PartitionerTests.cs", ["key.partitioner", "key.partitioner.detected"]),
         ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
+        ("LogCluster.Broker.Tests/Backups/BackupScrubbingTests.cs", ["logcluster.backup.scrub.interval.ms"]),
         (
             "LogCluster.Broker.Tests/Backups/BackupRoundTests.cs",
             ["logcluster.backup.id", "logcluster.backup.initialized", "logcluster.backup.lag.ms", "logcluster.backup.retention.ms"]

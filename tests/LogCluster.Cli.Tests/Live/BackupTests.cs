@@ -44,5 +44,23 @@ public sealed class BackupTests : IDisposable
         Assert.Contains(Path.GetFileName(pack), verified.Errors, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_commands_fail_while_the_last_copy_of_a_deleted_topic_is_damaged()
+    {
+        const string Words = "last backup of the deleted orders";
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create orders");
+        await logctl.LinesAsync("produce orders", "a\n");
+        await logctl.LinesAsync($"backup start {_directory.Path}");
+        await logctl.LinesAsync("backup now");
+        await logctl.LinesAsync("topics delete orders --execute");
+        await File.WriteAllTextAsync(Assert.Single(Directory.GetFiles(_directory.Path, "*.pack", SearchOption.AllDirectories)), "rot");
+
+        Assert.Contains(Words, (await logctl.RunAsync("backup now")).EndedWith(1).Errors, StringComparison.Ordinal);
+        Assert.Contains("deleted, damaged", $"{(await logctl.RunAsync("backup status")).EndedWith(1)}", StringComparison.Ordinal);
+        Assert.Contains(Words, $"{await logctl.RunAsync("health")}", StringComparison.Ordinal);
+    }
+
     public void Dispose() => _directory.Dispose();
 }

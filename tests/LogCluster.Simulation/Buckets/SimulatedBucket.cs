@@ -23,6 +23,9 @@ public sealed class SimulatedBucket(SimulatedWorld world)
     /// <summary>The keys whose puts have begun, and were neither completed nor aborted.</summary>
     public SortedSet<string> UnfinishedPuts { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>The keys that a lifecycle rule has archived, each with whether listings show that.</summary>
+    public Dictionary<string, bool> Archived { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Says how a call behaves, by its key and by whether it changes the bucket.</summary>
     public Func<string, bool, BucketFault> Faults { get; set; } = (_, _) => BucketFault.None;
 
@@ -81,6 +84,8 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                 () =>
                 {
                     var bytes = bucket.TableOf(key).GetValueOrDefault(key) ?? throw new FileNotFoundException($"{key} does not exist");
+                    if (bucket.Archived.ContainsKey(key))
+                        throw new ArchivedObjectException($"{key} is archived");
                     var rest = bytes.AsSpan((int)Math.Min(position, bytes.Length));
                     count = Math.Min(rest.Length, destination.Length);
                     rest[..count].CopyTo(destination.Span);
@@ -99,7 +104,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                 where key.StartsWith(prefix, StringComparison.Ordinal)
                 let slash = key.IndexOf('/', prefix.Length)
                 select slash < 0
-                    ? new ListedObject(key[prefix.Length..], bucket.Objects[key].Length)
+                    ? new ListedObject(key[prefix.Length..], bucket.Objects[key].Length, bucket.Archived.GetValueOrDefault(key))
                     : new ListedObject(key[prefix.Length..(slash + 1)], 0);
             await CallAsync(prefix, isChange: false, () => listed.AddRange(below.Distinct()), cancellation);
             yield return [.. listed.Take(NamesPerPage)];

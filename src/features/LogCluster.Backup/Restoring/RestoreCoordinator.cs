@@ -41,6 +41,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         var plan = await RestorePlanner.PlanAsync(node, steps, request);
         (plan.Report.RunId, plan.Report.IsRunning) = (node.NewId(), true);
         var next = _job = new(plan, new());
+        node.Previews.Release(plan.Report.TimeMs);
         _running = RunAsync(next);
         return plan.Report;
     }

@@ -33,6 +33,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var selector = new RestorePointSelector(node, request, report.Notes);
         var (archive, selection) = await selector.ChooseAsync();
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
+        if (archive.Id == node.BackupId)
+            node.Previews.Renew(report.TimeMs);
         var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         plan.AddDifferences(selector.Differences);

@@ -136,6 +136,9 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     /// </summary>
     public bool IsCurrent() => node.IsCoordinator && CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
 
+    /// <summary>Returns whether this epoch is current, and its repository is still the configured one.</summary>
+    public bool IsActive() => IsCurrent() && (address, archive.Id) == (node.Address, node.BackupId);
+
     /// <summary>
     /// Returns whether this epoch can write more restore points. Returns false if its newest restore point is missing, or if another
     /// writer's restore point would supersede this epoch's.

@@ -7,8 +7,8 @@ namespace LogCluster.Backup.Rounds;
 
 /// <summary>
 /// Maintains the repository in the background. A pass deletes expired and thinned restore points, collects garbage, checks for missing
-/// objects, and repacks. Its results take effect in later restore points, and the next pass waits for those. Only the backup loop calls the
-/// methods; any thread may read the properties.
+/// objects and for those that scrubbing found corrupt, and repacks. Its results take effect in later restore points, and the next pass
+/// waits for those. Only the backup loop calls the methods; any thread may read the properties.
 /// </summary>
 /// <param name="restoringMs">Returns the time of the restore point that this broker is restoring, if any.</param>
 /// <param name="wake">Starts the next backup round.</param>
@@ -23,6 +23,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     private const long RetryMs = 2 * TimeSpan.MillisecondsPerMinute;
 
     private readonly RestoreLocks _locks = new(node.Time);
+    private readonly BackupScrubber _scrubber = new(node);
     private readonly ConcurrentQueue<(BackupEpoch Epoch, Repacker Repacker)> _repacked = [];
     private readonly ConcurrentDictionary<(Uuid TopicId, int Partition, int Generation), bool> _damaged = [];
 
@@ -37,11 +38,16 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     private int _adoptedCount;
     private volatile bool _isHealing;
     private volatile string _problem = "";
+    private volatile HashSet<(Uuid TopicId, long TimeMs)> _lost = [];
+    private Task _pass = Task.CompletedTask;
 
-    public Task Running { get; private set; } = Task.CompletedTask;
+    public Task Running => Task.WhenAll(_pass, _scrubber.Running);
 
-    /// <summary>Why the last pass failed; empty if it did not.</summary>
-    public string Problem => _problem;
+    /// <summary>Why the last pass or the last scrubbing run failed; empty if neither did.</summary>
+    public string Problem => _problem.Length > 0 ? _problem : _scrubber.Problem;
+
+    /// <summary>The last copies of deleted topics that lack objects, each with the time of its restore point.</summary>
+    public IReadOnlySet<(Uuid TopicId, long TimeMs)> Lost => _lost;
 
     /// <summary>Whether the latest complete restore point references missing objects that have not been uploaded again yet.</summary>
     public bool IsDamaged => !_damaged.IsEmpty || _isHealing;
@@ -96,7 +102,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     {
         for (; _adoptedCount > 0; _adoptedCount--)
             _repacked.TryDequeue(out _);
-        if (Running.IsCompleted && _repacked.IsEmpty)
+        if (_pass.IsCompleted && _repacked.IsEmpty)
             _repackRound = null;
         var topics = point.Topics.ToDictionary(topic => topic.Id);
         _removed.UnionWith(previous.Topics.Select(topic => topic.Id).Except(topics.Keys));
@@ -110,21 +116,31 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             _damaged.TryRemove(key, out _);
     }
 
-    /// <summary>Returns whether all objects of the newest restore point exist. If not, the next rounds upload them again.</summary>
+    /// <summary>
+    /// Returns whether all objects of the newest restore point exist. If not, the next rounds upload them again. It also checks the last
+    /// copies of deleted topics, which cannot be uploaded again.
+    /// </summary>
     public async Task<bool> CheckNewestAsync(BackupEpoch epoch)
     {
-        var (collector, newest) = (new GarbageCollector(epoch.Archive), epoch.Stored!);
+        var (collector, newest) = (new GarbageCollector(epoch.Archive, _scrubber.GetFindings()), epoch.Stored!);
         await collector.MarkAsync([newest.Name], newest);
+        await collector.MarkLastCopiesAsync(RetentionOf(epoch, newest).FindRestorable());
         await collector.SweepAsync(horizon: null);
+        MissingCount = Math.Max(MissingCount, collector.MissingCount);
         await ReportMissingAsync(collector, newest.Point);
         return !IsDamaged;
     }
 
-    /// <summary>Starts a background maintenance pass if one is due.</summary>
+    /// <summary>Starts a background maintenance pass and a scrubbing run, if they are due.</summary>
     public void StartIfDue(BackupEpoch epoch, RoundOutcome outcome)
     {
         var now = new PassStart(node.MonotonicMs, node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
-        if (!IsDue(now, outcome) || epoch.Stored is not { } newest)
+        if (epoch.Stored is not { } newest)
+            return;
+        var retention = RetentionOf(epoch, newest);
+        if (outcome == RoundOutcome.Completed)
+            _scrubber.StartIfDue(epoch, retention);
+        if (!IsDue(now, outcome))
             return;
         var pass = Plan(outcome, now.StartMs);
         _last = now;
@@ -134,17 +150,22 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             _repackRound = epoch.NextRound();
         else if (pass is Pass.DiscardFailedRounds || _writes is WriteState.Succeeding)
             _writes = new WriteState.Stalled(epoch.NextRound(), now.StartMs);
-        var (retention, repackRound) = (new PointRetention(newest, epoch.SteadyMs, now.RetentionMs, node.Failpoints.DayMs), _repackRound);
-        Running = node.Runtime.Loops.RunAsync("backup maintenance", () => ExecuteAsync(pass, epoch, retention, repackRound));
+        var repackRound = _repackRound;
+        _pass = node.Runtime.Loops.RunAsync("backup maintenance", () => ExecuteAsync(pass, epoch, retention, repackRound));
     }
+
+    private PointRetention RetentionOf(BackupEpoch epoch, StoredPoint newest) =>
+        new(newest, epoch.SteadyMs, node.Config.BackupRetentionMs, node.Failpoints.DayMs);
 
     private bool IsDue(PassStart now, RoundOutcome outcome)
     {
         var isStalled = outcome == RoundOutcome.Stalled;
-        if (!Running.IsCompleted || (!isStalled && !_repacked.IsEmpty))
+        if (!_pass.IsCompleted || (!isStalled && !_repacked.IsEmpty))
             return false;
         var intervalMs = Math.Min(now.RetentionMs / PassesPerRetention, isStalled || _problem.Length > 0 ? RetryMs : IntervalMsMax);
-        return now.StartMs - _last.StartMs >= intervalMs || (now.RetentionMs, now.Repository) != (_last.RetentionMs, _last.Repository);
+        return _scrubber.HasNewFindings
+            || now.StartMs - _last.StartMs >= intervalMs
+            || (now.RetentionMs, now.Repository) != (_last.RetentionMs, _last.Repository);
     }
 
     private Pass Plan(RoundOutcome outcome, long monotonicMs) =>
@@ -187,7 +208,8 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// <summary>Collects garbage, and reports missing objects. Returns the error of a failed deletion, or null.</summary>
     private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Pass pass)
     {
-        var (collector, newest) = (new GarbageCollector(epoch.Archive), retention.Newest);
+        var corrupt = _scrubber.TakeFindings();
+        var (collector, newest) = (new GarbageCollector(epoch.Archive, corrupt), retention.Newest);
         var names = await epoch.Archive.ListPointsAsync();
         // After this check, any successor starts from the newest restore point or a later one, so it inherits only retained objects.
         await node.FetchImageAsync();
@@ -202,13 +224,15 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         if (collector.Problem is null)
             epoch.OnListed(retained);
         await collector.MarkAsync(node.Failpoints.MarksOlderPoints ? retained : [newest.Name], newest);
+        await collector.MarkLastCopiesAsync(retention.FindRestorable());
         // A restore may have read a restore point just before its deletion. Its objects then stay until that restore ends.
         // An interrupted restore does not count, because it cannot resume from a restore point that this repository lacks.
         var mustWait = (await FindRunningAsync(epoch))
             .Except(retained.Select(name => name.TimeMs))
             .Any(timeMs => timeMs < newest.Name.TimeMs);
         await collector.SweepAsync(mustWait ? null : pass.AdjustHorizon(retention.FindHorizon(names)));
-        MissingCount = collector.MissingCount + CountMissingPoints(retention, names);
+        MissingCount = collector.MissingCount;
+        _scrubber.Forget(corrupt.Except(collector.Corrupt));
         await ReportMissingAsync(collector, newest.Point);
         return collector.Problem;
     }
@@ -217,32 +241,24 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     {
         foreach (var topic in point.Topics)
             ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
+        var lost = await collector.FindLostAsync();
+        if (lost.FindAll(item => !_lost.Contains((item.TopicId, item.TimeMs))) is [_, ..] found)
+            node.Log.LogLastBackupDamaged(Excerpt.OfNames([.. found.Select(item => item.Name).Distinct(StringComparer.Ordinal)]));
+        _lost = [.. lost.Select(item => (item.TopicId, item.TimeMs))];
     }
 
-    /// <summary>Counts and logs the missing, unexpired restore points that contained the last copy of a deleted topic or queue.</summary>
-    private int CountMissingPoints(PointRetention retention, List<RestorePointName> names)
-    {
-        var point = retention.Newest.Point;
-        var lost = point
-            .Deleted.Where(item =>
-                retention.IsRecent(item.LostAtMs) || (item.TimeMs <= point.TimeMs && point.TimeMs - item.TimeMs < retention.KeepMs)
-            )
-            .ExceptBy(names.Select(name => name.TimeMs), item => item.TimeMs)
-            .ToList();
-        lost.ForEach(item => node.Log.LogBackupFailed($"the last restore point of the deleted {item.Name} is missing from the repository"));
-        return lost.Count;
-    }
-
-    /// <summary>Returns the times of the restore points that running restores are reading.</summary>
+    /// <summary>Returns the times of the restore points that running restores are reading, or that previews have selected.</summary>
     private async Task<List<long>> FindRunningAsync(BackupEpoch epoch)
     {
         var times = await _locks.ListAsync(epoch.Archive);
+        // A restore starts before it releases its lease, so the leases are read first.
+        times.AddRange(node.Previews.List());
         return restoringMs() is { } timeMs ? [.. times, timeMs] : times;
     }
 
     private async Task RepackAsync(BackupEpoch epoch, RestorePoint point, RoundId round)
     {
-        foreach (var topic in point.Topics.TakeWhile(_ => IsActive()))
+        foreach (var topic in point.Topics.TakeWhile(_ => epoch.IsActive()))
         {
             var repacker = new Repacker(epoch.Archive, topic, round, node.Memory, ThrottleAsync)
             {
@@ -256,14 +272,12 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             }
             catch (InvalidDataException)
             {
-                ReportDamage(topic, _ => IsActive());
+                ReportDamage(topic, _ => epoch.IsActive());
             }
         }
 
-        bool IsActive() => epoch.IsCurrent() && (epoch.Address, epoch.Archive.Id) == (node.Address, node.BackupId);
-
         Task ThrottleAsync(long bytes) =>
-            IsActive() ? pacer.PayAsync(bytes, node.Stopping) : throw new RetryLaterException("repacking was interrupted");
+            epoch.IsActive() ? pacer.PayAsync(bytes, node.Stopping) : throw new RetryLaterException("repacking was interrupted");
     }
 
     private void ReportDamage(SavedTopic topic, Func<int, bool> isDamaged)

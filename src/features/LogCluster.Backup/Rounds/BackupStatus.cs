@@ -82,7 +82,7 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         return notes;
     }
 
-    private static List<BackupResponse.TopicStatus> TopicsOf(RestorePoint point, MetadataImage image)
+    private List<BackupResponse.TopicStatus> TopicsOf(RestorePoint point, MetadataImage image)
     {
         List<BackupResponse.TopicStatus> topics =
         [
@@ -94,6 +94,7 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
                 TopicId = item.TopicId,
                 TimeMs = item.TimeMs,
                 SizeBytes = item.SizeBytes,
+                IsDamaged = coordinator.Maintenance.Lost.Contains((item.TopicId, item.TimeMs)) && !RestoreOrigin.IsRecovered(item, image),
             },
             .. from topic in point.Topics
             select new BackupResponse.TopicStatus

@@ -23,6 +23,7 @@ internal class BackupContext : FeatureRuntime
         : base(host, "the backup")
     {
         Memory = memory;
+        Previews = new(Time);
         Repositories = host.Own(new RepositoryCache(host.OpenStore, Time, Stopping));
         Failpoints = host.Node.InjectedOr(BackupFailpoints.None);
     }
@@ -32,6 +33,7 @@ internal class BackupContext : FeatureRuntime
         : base(host, name)
     {
         Memory = backup.Memory;
+        Previews = backup.Previews;
         Repositories = backup.Repositories;
         Failpoints = backup.Failpoints;
     }
@@ -43,6 +45,8 @@ internal class BackupContext : FeatureRuntime
     public IReadOnlyList<MemoryBudget> StatePools => [Host.Budgets.Groups, Host.Parts.Require<QueueServicePart>().Budgets.AmqpObjects];
 
     public RepositoryCache Repositories { get; }
+
+    public PreviewLeases Previews { get; }
 
     public BackupFailpoints Failpoints { get; }
 

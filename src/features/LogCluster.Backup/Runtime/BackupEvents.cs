@@ -37,6 +37,13 @@ internal static partial class BackupEvents
     )]
     public static partial void LogBackupDamaged(this ILogger logger, string names, int count);
 
+    [LoggerMessage(
+        EventId = EventIds.LastBackupDamaged,
+        Level = LogLevel.Error,
+        Message = "The last backup of the deleted {Names} has missing, corrupt or archived objects, and cannot be restored completely"
+    )]
+    public static partial void LogLastBackupDamaged(this ILogger logger, string names);
+
     [LoggerMessage(EventId = EventIds.TopicRestored, Level = LogLevel.Information, Message = "Restored {Names} from {Bucket}")]
     public static partial void LogTopicRestored(this ILogger logger, string names, BackupRepository bucket);
 

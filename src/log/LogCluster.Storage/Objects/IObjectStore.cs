@@ -13,7 +13,7 @@ public interface IObjectStore : IDisposable
 
     /// <summary>
     /// Fills <paramref name="destination"/> from a position on, and returns the number of bytes, which is smaller only at the end of the
-    /// object. Throws <see cref="FileNotFoundException"/> if there is no such object.
+    /// object. Throws <see cref="FileNotFoundException"/> if there is no such object, and <see cref="ArchivedObjectException"/>.
     /// </summary>
     Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation);
 
@@ -31,7 +31,11 @@ public interface IObjectStore : IDisposable
 }
 
 /// <summary>An entry of a listing. The name is relative to the listed prefix, and a directory has the length 0.</summary>
-public readonly record struct ListedObject(string Name, long LengthBytes);
+/// <param name="IsArchived">The object is in a storage class that does not serve reads, such as S3 Glacier Deep Archive.</param>
+public readonly record struct ListedObject(string Name, long LengthBytes, bool IsArchived = false);
+
+/// <summary>Thrown for an object that a lifecycle rule has archived. It is unreadable until an operator restores it in the store.</summary>
+public sealed class ArchivedObjectException(string message, Exception? cause = null) : IOException(message, cause);
 
 /// <summary>
 /// The address of a bucket in S3 or an S3-compatible store. Null values come from the standard AWS configuration sources.

@@ -16,7 +16,10 @@ public static class BackupChecks
             return (null, problems);
         if (status.IsLate || status.Problem.Length > 0)
             problems.Add(new Finding.BackupHeldUp(status.IsLate, BackupClient.ProblemOf(status)));
-        if (status.IsDamaged || status.MissingCount > 0)
+        var lost = FindLost(status);
+        if (lost is not null)
+            problems.Add(lost);
+        if (status.IsDamaged || (status.MissingCount > 0 && lost is null))
             problems.Add(new Finding.BackupDamaged(status.IsDamaged, status.MissingCount));
         if (status.LacksCredentials)
             problems.Add(new Finding.BackupWithoutKey());
@@ -26,6 +29,12 @@ public static class BackupChecks
             problems.Add(new Finding.RestoreUnreleased(status.Unreleased));
         return (status.Address.Length > 0 || problems.Count > 0 ? SummaryOf(status) : null, problems);
     }
+
+    /// <summary>Returns the finding for deleted topics whose last copy is damaged; null if there are none.</summary>
+    public static Finding? FindLost(BackupResponse.BackupStatus status) =>
+        status.Topics.FindAll(topic => topic.IsDamaged) is [_, ..] lost
+            ? new Finding.LastBackupDamaged(lost.ConvertAll(topic => topic.Name))
+            : null;
 
     public static Finding SummaryOf(BackupResponse.BackupStatus status) =>
         status.Address.Length == 0 ? new Finding.NoBackup() : new Finding.BackupAge(BackupClient.AgeSecondsOf(status, status.CompleteMs));

@@ -43,6 +43,7 @@ public abstract record Finding
                 or CronsOwnerless
                 or BackupHeldUp
                 or BackupDamaged
+                or LastBackupDamaged
                 or BackupWithoutKey
                 or RestoreIncomplete
                 or RestoreUnreleased
@@ -189,6 +190,9 @@ public abstract record Finding
     /// <summary>Objects are missing from the backup repository.</summary>
     /// <param name="AffectsLatest">False if only earlier restore points lack objects.</param>
     public sealed record BackupDamaged(bool AffectsLatest, int MissingCount) : Finding;
+
+    /// <summary>These deleted topics cannot be restored completely.</summary>
+    public sealed record LastBackupDamaged(IReadOnlyList<string> Topics) : Finding;
 
     public sealed record BackupWithoutKey : Finding;
 

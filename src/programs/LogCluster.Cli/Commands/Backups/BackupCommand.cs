@@ -120,7 +120,8 @@ internal static class BackupCommand
             foreach (var problem in BackupChecks.Of(status).Problems)
                 Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
             status.Notes.ForEach(note => Say(context, note));
-            return status.Address.Length == 0 || status.IsLate || status.IsDamaged ? ExitCode.Failed : ExitCode.Done;
+            var isDamaged = status.IsDamaged || BackupChecks.FindLost(status) is not null;
+            return status.Address.Length == 0 || status.IsLate || isDamaged ? ExitCode.Failed : ExitCode.Done;
         });
 
     private static LogctlCommand Now(CommonOptions common)
@@ -133,8 +134,12 @@ internal static class BackupCommand
         {
             foreach (var topic in context.Get(again)!)
                 await context.Cluster.RequireTopicAsync(topic);
-            if (!context.OnlyPreviews("create a restore point"))
-                Say(context, ReachOf(await context.Admin.Backups.CopyNowAsync(context.Get(again)!, context.Cancellation)));
+            if (context.OnlyPreviews("create a restore point"))
+                return;
+            var status = await context.Admin.Backups.CopyNowAsync(context.Get(again)!, context.Cancellation);
+            Say(context, ReachOf(status));
+            if (BackupChecks.FindLost(status) is { } lost)
+                throw new LogctlException($"The new restore point is intact, but {FindingText.Of(lost)}");
         });
     }
 
@@ -171,7 +176,8 @@ internal static class BackupCommand
         + $"{TimeText.ToIso(status.OldestMs)}.";
 
     private static Shown StateOf(BackupResponse.TopicStatus topic, BackupResponse.BackupStatus status) =>
-        topic.IsDeleted ? new("deleted")
+        topic.IsDamaged ? new("deleted, damaged", Tone: Tone.Bad)
+        : topic.IsDeleted ? new("deleted")
         : topic.Problem.Length > 0 ? new(topic.Problem, Tone: Tone.Bad)
         : topic.TimeMs < 0 ? new("not copied yet", Tone: Tone.Warning)
         : status.WallClockMs - topic.TimeMs > status.LagMs ? new("late", Tone: Tone.Bad)
