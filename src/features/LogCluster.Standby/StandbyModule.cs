@@ -61,7 +61,7 @@ internal sealed class StandbyPart(ModuleHost host, Lazy<StandbyService> service)
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
-        if (_isStarted && image.Standby.IsCoordinated() && !host.Stopping.IsCancellationRequested)
+        if (_isStarted && (image.Standby.IsCoordinated() || image.Standby.AwaitsFence) && !host.Stopping.IsCancellationRequested)
             _loops ??= RunAsync();
     }
 

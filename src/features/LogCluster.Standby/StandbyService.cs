@@ -19,6 +19,7 @@ internal sealed class StandbyService
     private readonly PointStore _store;
     private volatile LogCopier? _copier;
     private volatile StandbyCoordinator? _coordinator;
+    private volatile PendingFence? _fence;
     private volatile StandbyReport? _sampled;
 
     /// <summary>Creates the service without starting its loops.</summary>
@@ -45,6 +46,7 @@ internal sealed class StandbyService
         [
             RunEpochsAsync("standby copier", state => state.IsFollowing(), (state, stop) => (_copier = new(_node, state)).RunAsync(stop)),
             RunEpochsAsync("standby coordinator", Coordinates, (state, stop) => (_coordinator = new(_node, state, _store)).RunAsync(stop)),
+            RunEpochsAsync("standby fence", Fences, (state, stop) => (_fence = new(_node, state)).RunAsync(stop)),
             RunEpochsAsync("standby metrics", state => samples && Coordinates(state), (_, stop) => SampleAsync(stop)),
         ];
         await loops.ForEachAsync(int.MaxValue, loop => loop);
@@ -86,6 +88,8 @@ internal sealed class StandbyService
 
     private bool Coordinates(StandbyState state) => state.IsCoordinated() && _node.IsCoordinator;
 
+    private bool Fences(StandbyState state) => PendingFence.IsDue(state) && _node.IsCoordinator;
+
     private async Task<StandbyReport> DescribeAsync()
     {
         var report = new StandbyReport { State = _node.State };
@@ -102,7 +106,11 @@ internal sealed class StandbyService
             report.Problems.Add($"The standby cannot be promoted now: {e.Message.TrimEnd('.')}.");
         }
 
-        report.RetryReason = report.State.IsCoordinated() ? _coordinator?.RetryReason ?? "" : "";
+        report.RetryReason = (
+            report.State.IsCoordinated() ? _coordinator?.RetryReason
+            : Fences(report.State) ? _fence?.RetryReason
+            : ""
+        ) ?? "";
         return report;
     }
 

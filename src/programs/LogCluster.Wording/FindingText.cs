@@ -126,6 +126,8 @@ public static class FindingText
                 $"{f.Topic} is blocked, because {f.Reason}. To preview the repair, run: logctl standby resync {f.Topic}",
             Finding.StandbyBehind f =>
                 $"the sync point lacks {Excerpt.OfNames([.. f.Topics])}, because {f.Reason}. See: logctl standby status",
+            Finding.SourceNotFenced f => $"the former primary at {f.Source} is not fenced yet, so keep clients away from it. "
+                + "If it is gone for good, run: logctl standby stop --execute",
             Finding.StandbyNotReady f => $"the standby is not ready for a failover. {f.Problem} See: logctl standby status",
             Finding.RestoreIncomplete f =>
                 $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, and its restore point does "

@@ -87,8 +87,16 @@ public sealed class FollowingTests
                 Assert.Equal(10, west.LogOf(1).LogEndOffset);
                 await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Switchover }, "not ready");
                 await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Resync, Topics = ["other"] }, "not blocked");
+                await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Resync, Topics = [Name] }, "only copy");
 
-                await west.ExecuteAsync(new() { Command = StandbyCommand.Resync, Topics = [Name] });
+                await west.ExecuteAsync(
+                    new()
+                    {
+                        Command = StandbyCommand.Resync,
+                        Topics = [Name],
+                        Force = true,
+                    }
+                );
                 await west.SyncAsync();
                 await west.PromoteAsync();
                 Assert.Equal(ValuesOf(20, 23), await west.ReadAsync());
@@ -159,8 +167,18 @@ public sealed class FollowingTests
                 await east.FillAsync(20, 30);
                 await west.Begin(1);
                 await west.SyncAsync(blockedBy: restarts ? "lost offsets 6-9" : "another record at offset 9");
+                await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Stop }, "the source lacks them");
+                if (!restarts)
+                    await west.ExpectRejectionAsync(new() { Command = StandbyCommand.Resync, Topics = [Name] }, "only copy");
 
-                await west.ExecuteAsync(new() { Command = StandbyCommand.Resync, Topics = [Name] });
+                await west.ExecuteAsync(
+                    new()
+                    {
+                        Command = StandbyCommand.Resync,
+                        Topics = [Name],
+                        Force = !restarts,
+                    }
+                );
                 await west.SyncAsync();
                 await west.PromoteAsync();
                 Assert.Equal(await east.ReadAsync(), await west.ReadAsync());

@@ -105,7 +105,11 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
     /// <summary>Returns the reason if the command is rejected.</summary>
     private async Task<string?> ExecuteAsync(StandbyRequest request)
     {
-        (request.Execute, request.RequestId, request.Force) = (true, Uuid.Random(Random), request.Command == StandbyCommand.Failover);
+        (request.Execute, request.RequestId, request.Force) = (
+            true,
+            Uuid.Random(Random),
+            request.Command is StandbyCommand.Failover or StandbyCommand.Resync
+        );
         World.Trace($"{Name}: {request.Command}");
         return (await CallAsync(RpcCalls.ChangeStandby, request)).Error?.Message;
     }

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Globalization;
 using LogCluster.Backup.Runtime;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
@@ -89,14 +88,12 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             .Select(key => (key.Name, Value: source.Text(key.Name)!))
             .UnionBy(
                 selection
-                    .Point.TopicDefaults.Where(one =>
-                        SavedMetadata.RetentionKeys.Concat(SavedMetadata.ProducerKeys).Contains(one.Name, StringComparer.Ordinal)
-                    )
+                    .Point.TopicDefaults.Where(one => InheritedDefaults.Keys.Contains(one.Name, StringComparer.Ordinal))
                     .Select(one => (one.Name, one.Value)),
                 one => one.Name,
                 StringComparer.Ordinal
             )
-            .Where(one => one.Value != target.Text(one.Name) && !RetainsLess(one.Name, one.Value, target))
+            .Where(one => InheritedDefaults.Overrides(one.Name, one.Value, target))
             .ToList();
     }
 
@@ -109,13 +106,6 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             .Settings[ConfigResource.AllBrokers]
             .Where(one => one is not ({ Name: MinInSync.Key, Value: "1" } or { MinInSyncOrigin: not (sbyte)MinInSyncOrigin.Operator }))
             .ToImmutableSortedDictionary(one => one.Name, one => one.Value ?? "", StringComparer.Ordinal);
-
-    /// <summary>Returns whether a saved limit would delete records sooner than the current one. A negative limit is unlimited.</summary>
-    private static bool RetainsLess(string key, string saved, TopicConfigs target) =>
-        SavedMetadata.RetentionKeys.Contains(key, StringComparer.Ordinal)
-        && long.TryParse(saved, CultureInfo.InvariantCulture, out var limit)
-        && limit >= 0
-        && (target.Long(key) < 0 || limit < target.Long(key));
 
     /// <summary>Plans the broker settings that add the missing virtual hosts.</summary>
     public void PlanVirtualHosts(bool isNewCluster)

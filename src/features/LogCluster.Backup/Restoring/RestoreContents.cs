@@ -1,3 +1,4 @@
+using LogCluster.Backup.Runtime;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.MetadataRecords;
@@ -24,8 +25,6 @@ namespace LogCluster.Backup.Restoring;
 internal sealed class RestoreContents
 {
     public const string HostsKey = "amqp.virtual.hosts";
-
-    private static readonly string[] TieringPrefixes = ["remote.", "local.retention."];
 
     private readonly RestoreRequest _request;
     private readonly Selection _selection;
@@ -103,14 +102,12 @@ internal sealed class RestoreContents
     public IEnumerable<ConfigRecord> SettingsOf(SavedTopic topic, bool hasTiering) =>
         from setting in _selection.Settings[ConfigResource.Topic(topic.Name)]
         where !setting.Name.EndsWith(".throttled.replicas", StringComparison.Ordinal)
-        where hasTiering || !IsOfTiering(setting.Name)
+        where hasTiering || !InheritedDefaults.IsOfTiering(setting.Name)
         // A copy of a retry or dead-letter topic under an ordinary name is an ordinary topic.
         where
             setting.Name is not (RocketMqTopics.ManagedKey or RocketMqTopics.SourcesKey)
             || RocketMqTopics.OwnerOf(NameOf(topic))?.Type == RocketMqTopics.OwnerOf(topic.Name)?.Type
         select setting;
-
-    public static bool IsOfTiering(string key) => TieringPrefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal));
 
     public IEnumerable<SavedPosition> PositionsOf(SavedTopic topic) => _positions[topic.Name].Where(position => Fits(position, topic));
 

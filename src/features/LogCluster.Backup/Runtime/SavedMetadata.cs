@@ -11,19 +11,6 @@ namespace LogCluster.Backup.Runtime;
 /// </summary>
 internal sealed class SavedMetadata(BackupContext node)
 {
-    /// <summary>The topic settings that decide when records are deleted.</summary>
-    public static readonly string[] RetentionKeys =
-    [
-        "cleanup.policy",
-        "retention.ms",
-        "retention.bytes",
-        "delete.retention.ms",
-        "min.compaction.lag.ms",
-    ];
-
-    /// <summary>The topic settings on which producers depend.</summary>
-    public static readonly string[] ProducerKeys = ["max.message.bytes", "message.timestamp.type"];
-
     /// <summary>The last encrypted credentials, cached because key derivation is slow.</summary>
     private (object? Users, string? Key, byte[] Box) _sealed = (null, null, []);
 
@@ -53,9 +40,10 @@ internal sealed class SavedMetadata(BackupContext node)
         point.UserCount = image.Credentials.Users.Count;
         point.UserHashes = [.. image.Credentials.Users.Keys.Select(HashOf).Order()];
         var defaults = new TopicConfigs(node.Config, TopicConfigs.NoOverrides);
-        var builtIn = new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides);
-        var keys = RetentionKeys.Concat(ProducerKeys.Where(key => defaults.Text(key) != builtIn.Text(key)));
-        point.TopicDefaults = [.. keys.Select(name => new RestorePoint.TopicDefault { Name = name, Value = defaults.Text(name)! })];
+        point.TopicDefaults =
+        [
+            .. InheritedDefaults.Keys.Select(name => new RestorePoint.TopicDefault { Name = name, Value = defaults.Text(name)! }),
+        ];
     }
 
     public void AddTo(RestorePoint point, MetadataImage image)

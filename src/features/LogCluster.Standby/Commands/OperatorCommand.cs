@@ -13,6 +13,10 @@ namespace LogCluster.Standby.Commands;
 /// </summary>
 internal sealed class OperatorCommand(StandbyContext node, StandbyState state, PointStore store, StandbyRequest request)
 {
+    private const string FenceCancelled = "Warning: this cancels the fence of the former source, which accepts writes if it returns.";
+
+    private readonly DiscardGuard _guard = new(node, state, store, request);
+
     public async Task<StandbyReport> RunAsync()
     {
         if ((node.Image.FindObstacle(ReleaseLevel.V012) ?? node.Image.FindKafkaBroker()) is { } obstacle)
@@ -26,19 +30,22 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             },
             (StandbyCommand.Switchover or StandbyCommand.Failover, StandbyRole.Promoting or StandbyRole.Verifying)
             or (StandbyCommand.Switchover, StandbyRole.Switching) => new() { State = state },
-            (StandbyCommand.Start, StandbyRole.None or StandbyRole.Fenced or StandbyRole.Following or StandbyRole.Cancelling) =>
-                await new StartCommand(node, state, request).RunAsync(),
+            (StandbyCommand.Start, StandbyRole.None) => await StartAsync(StandbyContext.WithoutOptions(state)),
+            (StandbyCommand.Start, StandbyRole.Fenced or StandbyRole.Following or StandbyRole.Cancelling) => await StartAsync(state),
             (StandbyCommand.Switchover, StandbyRole.Following) => await SwitchOverAsync(),
             (StandbyCommand.Failover, _) when state.IsFollowing() => await FailOverAsync(),
             (StandbyCommand.Resync, StandbyRole.Following) => await ResyncAsync(),
             (StandbyCommand.Fence or StandbyCommand.Unfence, StandbyRole.None or StandbyRole.Fenced) => await FenceAsync(),
             (StandbyCommand.Stop, StandbyRole.Following or StandbyRole.Cancelling) => await StopAsync(),
             (StandbyCommand.Stop, StandbyRole.Promoting) when request.Force => await StopAsync(),
+            (StandbyCommand.Stop, StandbyRole.None) when state.AwaitsFence => await CancelFenceAsync(),
             (_, StandbyRole.None or StandbyRole.Fenced) => throw new PermanentFailureException("this cluster is not a standby"),
             (_, StandbyRole.Following) => throw new PermanentFailureException("this cluster is a standby, which already rejects writes"),
             _ => throw new PermanentFailureException("a switchover or failover is in progress; see logctl standby status"),
         };
     }
+
+    private Task<StandbyReport> StartAsync(StandbyState current) => new StartCommand(node, current, request, _guard).RunAsync();
 
     private async Task<StandbyReport> SwitchOverAsync()
     {
@@ -49,6 +56,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             throw new PermanentFailureException($"the standby is not ready. {problem} See logctl standby status");
         using var client = new SourceClient(node, state);
         await client.DescribeAsync(topics: []);
+        if (Switchover.DeletedIn(assessment) is [_, ..] deleted)
+            report.Notes.Add($"The source has deleted {Excerpt.OfNames(deleted)}, so the switchover deletes the remaining copies.");
         var next = node.NextOf(state, StandbyRole.Switching);
         next.Promotion = new() { RequestId = request.RequestId, IsSwitchover = true };
         return await CommitAsync(report, next);
@@ -58,11 +67,13 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
     {
         if (request.OffsetGap is < 0 or > OffsetGaps.Default)
             throw new PermanentFailureException($"--offset-gap must be between 0 and {OffsetGaps.Default}");
+        if (request.IsDrill && state.Role != StandbyRole.Following)
+            throw new PermanentFailureException("a switchover may have fenced the source; wait until this cluster follows it again");
         using var client = new SourceClient(node, state);
         var isSourceWritable = await new SourceCluster(node, client).IsWritableAsync();
-        if (isSourceWritable && !request.Force)
+        if (isSourceWritable && !request.Force && !request.IsDrill)
             throw new PermanentFailureException(
-                "the source still responds, so both clusters would accept writes; use logctl standby switchover, or add --force"
+                "the source still responds, so both clusters would accept writes; use logctl standby switchover, or add --drill or --force"
             );
         var (report, assessment) = await new ReadinessCheck(node, state, store).CheckAsync();
         if (!request.Force && assessment.Stored is null)
@@ -75,10 +86,13 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         next.Promotion = new()
         {
             RequestId = request.RequestId,
-            MayBeDrill = isSourceWritable,
+            MayBeDrill = isSourceWritable || request.IsDrill,
             OffsetGap = request.OffsetGap,
             Problems = Promotion.Extend([], Promotion.Explain(blocked)),
         };
+        next.AwaitsFence = !next.Promotion.MayBeDrill && !state.IsKafka && node.Image.IsFinalizedAt(ReleaseLevel.V013);
+        if (next.AwaitsFence)
+            report.Notes.Add("The failover fences the source as soon as it responds. To leave the source running, add --drill.");
         return await CommitAsync(report, next);
     }
 
@@ -106,6 +120,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             report.Topics.Add(StartCommand.Describe(plans[^1], point, report));
         }
 
+        _guard.Check(plans);
         await CopyEstimate.AddAsync(report, plans, point, client);
         foreach (var plan in request.Execute ? plans : [])
             await new TopicChanges(node, state, assessment.Image).MoveAsync(
@@ -129,16 +144,22 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
                 "Warning: if a standby of this cluster was promoted, both clusters then accept writes, "
                     + "and a failback discards those of one."
             );
+        if (state.AwaitsFence)
+            report.Notes.Add(FenceCancelled);
         return CommitAsync(report, next);
     }
 
-    private Task<StandbyReport> StopAsync()
+    private Task<StandbyReport> CancelFenceAsync() =>
+        CommitAsync(new() { State = state, Notes = [FenceCancelled] }, node.NextOf(state, StandbyRole.None));
+
+    private async Task<StandbyReport> StopAsync()
     {
         var (report, next) = (ReportOn(state), node.NextOf(state, StandbyRole.None));
+        await _guard.CheckDeletionAsync(report.Topics.Select(topic => topic.Name));
         next.Promotion = null;
         if (state.Role != StandbyRole.Following && !state.IsKafka)
             report.Notes.Add("The source may still be fenced. Run there: logctl standby unfence --execute");
-        return CommitAsync(report, next);
+        return await CommitAsync(report, next);
     }
 
     private StandbyReport ReportOn(StandbyState selection) =>

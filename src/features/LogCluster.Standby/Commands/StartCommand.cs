@@ -4,7 +4,6 @@ using LogCluster.Standby.Following;
 using LogCluster.Standby.Promoting;
 using LogCluster.Standby.Runtime;
 using LogCluster.Standby.Sources;
-using LogCluster.Standby.Steps;
 
 namespace LogCluster.Standby.Commands;
 
@@ -12,7 +11,7 @@ namespace LogCluster.Standby.Commands;
 /// Starts a standby or a failback, or changes the options of a running standby. It first takes a sync point and plans everything, so a
 /// mistake throws <see cref="PermanentFailureException"/> and changes nothing. An instance serves one request.
 /// </summary>
-internal sealed class StartCommand(StandbyContext node, StandbyState state, StandbyRequest request)
+internal sealed class StartCommand(StandbyContext node, StandbyState state, StandbyRequest request, DiscardGuard guard)
 {
     /// <summary>The distance between the producer ids of two clusters. A quorum recovery skips a hundredth of it.</summary>
     private const long ProducerIdDistance = 100 * MetadataImageRecords.ProducerIdLeap;
@@ -141,9 +140,8 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     {
         var image = node.Image;
         var conflicts = adopted.FindAll(topic => point.Find(topic.Name) is not { } saved || !RejoinPlanner.AreRelated(topic, saved, image));
-        // Applications declare and delete queues routinely, so a failback replaces them.
         if (conflicts.Count < adopted.Count)
-            conflicts.RemoveAll(topic => node.IsOfQueue(topic.Name));
+            conflicts.RemoveAll(topic => node.IsManaged(topic.Name));
         if (conflicts.Count > 0)
             throw new PermanentFailureException(
                 "these topics exist in this cluster, but share no history with the source: "
@@ -199,27 +197,28 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         if (!request.Force && checks.FindProblems().FirstOrDefault() is { } problem)
             throw new PermanentFailureException($"the standby would not become ready. {problem.TrimEnd('.')}");
         _report.Notes.AddRange([.. checks.FindProblems(), .. checks.FindNotes()]);
+        if (point.DefaultsFor(node.Config).Select(one => $"{one.Name}={one.Value}").ToList() is [_, ..] defaults)
+            _report.Notes.Add($"The copies get the source's broker defaults as topic settings: {string.Join(", ", defaults)}.");
     }
 
     private async Task PlanAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
     {
-        var planner = new RejoinPlanner(node, source.Client, point);
-        var plans = new List<RejoinPlan>();
-        foreach (var some in adopted.Chunk(TopicChanges.ChangesAtOnce))
-            plans.AddRange(await some.Select(planner.PlanAsync).InOrderAsync());
+        var plans = await new RejoinPlanner(node, source.Client, point).PlanAsync(adopted);
+        guard.Check(plans);
         _report.Topics.AddRange(plans.Select(plan => Describe(plan, point, _report)));
         _report.Topics.AddRange(
             point.Topics.Where(topic => node.Image.FindTopic(topic.Name) is null).Select(topic => Describe(topic.Name, point))
         );
         await CopyEstimate.AddAsync(_report, plans, point, source.Client);
-        if (
-            state.Role != StandbyRole.None
-            && node.SelectedBy(state).Select(topic => topic.Name).Where(name => !Next.Selects(name)).ToList() is [_, ..] dropped
-        )
-            _report.Notes.Add(
-                $"Warning: the patterns no longer select {Excerpt.OfNames(dropped)}, "
-                    + $"which this cluster {(state.IsFollowing() ? "deletes" : "unfences")}."
-            );
+        var dropped = node.SelectedBy(state).Select(topic => topic.Name).Where(name => !Next.Selects(name)).ToList();
+        if (state.Role == StandbyRole.None || dropped is [])
+            return;
+        if (state.IsFollowing())
+            await guard.CheckDeletionAsync(dropped);
+        _report.Notes.Add(
+            $"Warning: the patterns no longer select {Excerpt.OfNames(dropped)}, "
+                + $"which this cluster {(state.IsFollowing() ? "deletes" : "unfences")}."
+        );
     }
 
     /// <summary>

@@ -17,11 +17,11 @@ internal sealed class Assessment
     {
         (_node, Image, Stored, Logs) = (node, image, stored, logs);
         Topics = topics.ConvertAll(Assess);
-        // A queue is replaced as soon as the source declares it again.
+        // A queue is replaced as soon as the source declares it again. An earlier entry without a problem is that of a deleted topic.
         Absent = stored?.Topics.FindAll(saved =>
             image.FindTopic(saved.Name) is null
             && image.Standby.Selects(saved.Name)
-            && !(saved.TimeMs == stored.TimeMs && stored.IsOfQueue(saved.Name))
+            && (saved.TimeMs == stored.TimeMs ? !stored.IsOfQueue(saved.Name) : saved.Problem.Length > 0)
         )
             ?? [];
     }

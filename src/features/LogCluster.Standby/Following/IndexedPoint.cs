@@ -50,6 +50,10 @@ internal sealed class IndexedPoint(SyncPoint sync)
     /// <inheritdoc cref="TopicCopy.LocalQueueIdOf"/>
     public Uuid LocalIdOf(Uuid queueId) => TopicCopy.LocalQueueIdOf(queueId, sync.Generation);
 
+    /// <inheritdoc cref="ClusterPlanner.FindTopicDefaults"/>
+    public List<(string Name, string Value)> DefaultsFor(NodeConfig config) =>
+        _defaults ??= ClusterPlanner.FindTopicDefaults(Selection, new(config, TopicConfigs.NoOverrides));
+
     /// <summary>Returns the settings of a topic's copy: those that a restore would use, and those that are local to this cluster.</summary>
     public List<ConfigRecord> SettingsOf(SavedTopic topic, MetadataImage image, NodeConfig config)
     {
@@ -61,17 +65,19 @@ internal sealed class IndexedPoint(SyncPoint sync)
             || (
                 TopicConfigs.IsTiered(image.ConfigsOf(resource)) && !TopicConfigs.TurnsTieringOn(saved.Select(one => (one.Name, one.Value)))
             );
-        _defaults ??= ClusterPlanner.FindTopicDefaults(Selection, new(config, TopicConfigs.NoOverrides));
         IEnumerable<ConfigRecord> all =
         [
             resource.ToRecord(StandbyKeys.Copy, $"{new TopicCopy(sync.Generation, topic.Id, topic.Timeline + 1, CopyPhase.Following)}"),
             .. RestoredRecords.SettingsOf(resource, image).Where(IsLocal),
-            .. saved.Concat(_defaults.Select(one => resource.ToRecord(one.Name, one.Value))).Where(one => !IsLocal(one)).Select(Translate),
+            .. saved
+                .Concat(DefaultsFor(config).Select(one => resource.ToRecord(one.Name, one.Value)))
+                .Where(one => !IsLocal(one))
+                .Select(Translate),
         ];
         return [.. all.DistinctBy(setting => setting.Name, StringComparer.Ordinal)];
 
         bool IsLocal(ConfigRecord setting) =>
-            ReplicaThrottle.IsKey(setting.Name) || (keepsTiering && RestoreContents.IsOfTiering(setting.Name));
+            ReplicaThrottle.IsKey(setting.Name) || (keepsTiering && InheritedDefaults.IsOfTiering(setting.Name));
 
         ConfigRecord Translate(ConfigRecord setting) =>
             setting.Name == AmqpTopics.QueueIdKey && Uuid.TryParse(setting.Value, out var id)

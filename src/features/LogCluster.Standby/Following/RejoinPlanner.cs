@@ -16,12 +16,20 @@ internal sealed class RejoinPlanner(StandbyContext node, SourceClient source, In
     public static bool AreRelated(TopicImage topic, SavedTopic saved, MetadataImage image) =>
         saved.PeerId == topic.Id || TopicCopy.Of(topic.Name, image)?.SourceId == saved.Id;
 
+    public async Task<List<RejoinPlan>> PlanAsync(IEnumerable<TopicImage> topics)
+    {
+        var plans = new List<RejoinPlan>();
+        foreach (var some in topics.Chunk(TopicChanges.ChangesAtOnce))
+            plans.AddRange(await some.Select(PlanAsync).InOrderAsync());
+        return plans;
+    }
+
     public async Task<RejoinPlan> PlanAsync(TopicImage topic)
     {
         var logs = (await new LeaderCalls(node, source.State).DescribeAsync(LeaderCalls.LogsOf(topic), withEpochs: true)).Require(topic);
         var common = logs.ConvertAll(log => log.StartOffset);
         if (point.Find(topic.Name) is not { } saved || !AreRelated(topic, saved, node.Image))
-            return new(topic, logs, common, "the source lacks it") { SavesRecords = node.IsOfQueue(topic.Name) };
+            return new(topic, logs, common, "the source lacks it") { SavesRecords = node.IsManaged(topic.Name) };
         if (saved.Problem.Length > 0)
             throw new RetryLaterException(saved.Problem);
         var leaders = source.PartitionsIn(await source.DescribeAsync([topic.Name]));
@@ -133,4 +141,13 @@ internal sealed record RejoinPlan(TopicImage Topic, List<StandbyLog> Logs, List<
 
     /// <summary>Whether some discarded records exist only in the object store, from which they are not saved.</summary>
     public bool DiscardsRemoteRecords => Logs.Exists(log => Math.Max(log.StartOffset, CommonOffsets[log.Partition]) < log.LocalStartOffset);
+
+    /// <summary>Whether the plan deletes records that the source may lack, without saving them.</summary>
+    public bool LosesRecords => SavesRecords ? DiscardsRemoteRecords : Logs.Exists(log => log.StartOffset < log.EndOffset);
+
+    /// <summary>Returns whether the logs have records that the source topic neither contains nor has deleted from its start.</summary>
+    public bool HasRecordsBeyond(SavedTopic? source) =>
+        Logs.Exists(log =>
+            Math.Max(CommonOffsets[log.Partition], source?.Partitions.ElementAtOrDefault(log.Partition)?.StartOffset ?? 0) < log.EndOffset
+        );
 }

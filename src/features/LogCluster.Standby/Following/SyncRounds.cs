@@ -46,6 +46,7 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
         (var failingSinceMs, _failingSinceMs, DueMs) = (_failingSinceMs, [with(StringComparer.Ordinal)], node.MonotonicMs + IntervalMs);
         var before = await Assessment.TakeAsync(node, State, store);
         var (timeMs, startMs) = (node.Time.WallClockMs(), node.MonotonicMs);
+        request.StandbyClusterId = node.Services.ClusterId;
         var point = new IndexedPoint(await source.TakePointAsync(request, before.Stored?.Sync));
         // One slow snapshot must not delay the next sync point, and no number of them may make it late.
         (var previousMs, _snapshotMs) = (_snapshotMs, node.MonotonicMs - startMs);

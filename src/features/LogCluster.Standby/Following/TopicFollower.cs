@@ -63,13 +63,13 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
         {
             // A blocked topic may have the only copy of its records.
             CopyPhase.Deleted or CopyPhase.Blocked => Task.CompletedTask,
-            null or CopyPhase.Replacing when node.IsOfQueue(topic.Name) => DiscardQueueAsync(topic, image),
+            null or CopyPhase.Replacing when node.IsManaged(topic.Name) => DiscardAsync(topic, image),
             CopyPhase.Replacing => ChangesOf(image).DeleteAsync(topic.Name),
             _ => ChangesOf(image).MoveAsync(topic.Name, CopyPhase.Deleted, $"{node.Time.WallClockMs()}"),
         };
 
-    /// <summary>Saves and deletes the messages of a queue that only this cluster has.</summary>
-    private async Task DiscardQueueAsync(TopicImage topic, MetadataImage image)
+    /// <summary>Saves and deletes the records of a managed topic that only this cluster has.</summary>
+    private async Task DiscardAsync(TopicImage topic, MetadataImage image)
     {
         await new LeaderCalls(node, State).TruncateLeadersAsync([.. LeaderCalls.LogsOf(topic)]);
         await ChangesOf(image).DeleteAsync(topic.Name);
@@ -94,9 +94,11 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
 
     private async Task OnRecreatedAsync(TopicImage topic, SavedTopic saved, MetadataImage image, bool isCopy)
     {
+        if (!isCopy && node.IsManaged(saved.Name))
+            await DiscardAsync(topic, image);
         // Applications delete and declare queues routinely.
-        if (node.IsOfQueue(saved.Name))
-            await (isCopy ? ReplaceAsync(saved, image) : DiscardQueueAsync(topic, image));
+        else if (node.IsOfQueue(saved.Name))
+            await ReplaceAsync(saved, image);
         else
             await ChangesOf(image).MoveAsync(saved.Name, CopyPhase.Blocked, "the source has deleted the topic, and created it again");
     }

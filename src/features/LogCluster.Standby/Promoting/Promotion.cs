@@ -53,6 +53,13 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     {
         Invariant.Check(state is { Role: StandbyRole.Promoting, Promotion: not null });
         var assessment = await Assessment.TakeAsync(node, state, store);
+        // A failover keeps these copies, because their deletion may be a part of the disaster.
+        if (state.Promotion.IsSwitchover && Switchover.DeletedIn(assessment) is [_, ..] deleted)
+        {
+            await deleted.ForEachAsync(TopicChanges.ChangesAtOnce, new TopicChanges(node, state, assessment.Image).DeleteAsync);
+            assessment = await Assessment.TakeAsync(node, state, store);
+        }
+
         if (assessment.Topics.Find(topic => assessment.Logs.Require(topic.Image).Exists(log => !log.IsWritable)) is { } weak)
             throw new RetryLaterException($"{weak.Name} has fewer in-sync replicas than min.insync.replicas");
         var (plan, ends) = (PromotionPlanner.Plan(node, assessment), await FindEndsAsync(assessment));
@@ -86,7 +93,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         await RestoreComparison.RunAsync(node, node.Steps, plan);
         if (state is { IsKafka: true, Promotion.IsSwitchover: true } && assessment.Stored is { } stored)
             plan.AddDifferences(await FindLateWritesAsync(source, stored));
-        var next = node.NextOf(state, StandbyRole.None);
+        var next = node.EndOf(state);
         next.Promotion!.Problems = Extend(next.Promotion.Problems, plan.Report.Differences);
         await node.ChangeAsync(state, next);
     }

@@ -25,7 +25,7 @@ internal sealed class SetupChecks(StandbyContext node, StandbyState state, Index
             yield return $"The exchange {exchange} delivers to a copied topic, but is not copied. "
                 + "Start with --include or --exclude for it.";
         if (!point.Sync.FencedBy.IsZero)
-            yield return "Another switchover has fenced the source, so it lacks the latest writes. Follow the current primary instead.";
+            yield return "Another promotion has fenced the source, so it lacks the latest writes. Follow the current primary instead.";
     }
 
     /// <summary>Returns what the operator should know before a promotion.</summary>

@@ -33,6 +33,10 @@ internal sealed class Switchover(StandbyContext node, SourceCluster source, Sync
         static (Uuid, long) KeyOf(SavedTopic topic) => (topic.Id, topic.Partitions.Sum(partition => partition.EndOffset));
     }
 
+    /// <summary>Returns the topics that the source has deleted, and whose copies remain.</summary>
+    public static List<string> DeletedIn(Assessment assessment) =>
+        [.. assessment.Topics.Where(topic => topic.Copy?.Phase == CopyPhase.Deleted).Select(topic => topic.Name)];
+
     /// <summary>Runs the switchover up to its decision.</summary>
     /// <param name="onRetry">Receives the reason for each retry.</param>
     public async Task RunAsync(Action<string> onRetry)

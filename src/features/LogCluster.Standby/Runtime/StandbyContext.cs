@@ -1,6 +1,7 @@
 using LogCluster.Backup.Steps;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Modules;
+using LogCluster.Rules;
 
 namespace LogCluster.Standby.Runtime;
 
@@ -34,24 +35,35 @@ internal sealed class StandbyContext : BackupContext
     public static T CopyOf<T>(T message)
         where T : class, IMessage<T> => VersionPrefix.Decode<T>(VersionPrefix.Encode(message), entriesMax: int.MaxValue)!;
 
+    /// <summary>Returns the part of a state that outlasts its role.</summary>
+    public static StandbyState WithoutOptions(StandbyState state) => new() { Epoch = state.Epoch, Promotion = CopyOf(state).Promotion };
+
     public List<TopicImage> SelectedBy(StandbyState state) => [.. Image.Topics.Values.Where(topic => state.Selects(topic.Name))];
 
     public bool IsOfQueue(string topic) => Image.RoleOf(topic).IsOfQueue;
 
+    /// <summary>
+    /// Returns whether the nodes have created a topic, such as that of a queue, the schemas or RocketMQ retries. An operator cannot always
+    /// delete it, so a failback saves and replaces it.
+    /// </summary>
+    public bool IsManaged(string topic) => Image.RoleOf(topic).Kind is not (TopicKind.Ordinary or TopicKind.Exchange);
+
     /// <summary>Throws <see cref="RetryLaterException"/> if a step comes from a deposed coordinator.</summary>
     public void RequireEpoch(long epoch)
     {
-        if (State.Epoch != epoch || State.Role == StandbyRole.None)
+        if (State.Epoch != epoch || State is { Role: StandbyRole.None, AwaitsFence: false })
             throw new RetryLaterException("the standby state has just changed");
     }
 
-    /// <summary>Returns a copy of a state for the next epoch, which this process owns.</summary>
-    public StandbyState NextOf(StandbyState state, StandbyRole role)
-    {
-        var next = role == StandbyRole.None ? new() { Promotion = CopyOf(state).Promotion } : CopyOf(state);
-        (next.Role, next.Epoch, next.Coordinator) = (role, state.Epoch + 1, ProcessId);
-        return next;
-    }
+    /// <summary>
+    /// Returns a copy of a state for the next epoch, which this process owns. A change from or to the role <c>None</c> clears the options,
+    /// and cancels a pending fence.
+    /// </summary>
+    public StandbyState NextOf(StandbyState state, StandbyRole role) =>
+        Advance(role == StandbyRole.None || state.Role == StandbyRole.None ? WithoutOptions(state) : CopyOf(state), role);
+
+    /// <summary>Returns the state that ends a promotion. It retains the options if a pending fence requires them.</summary>
+    public StandbyState EndOf(StandbyState state) => Advance(state.AwaitsFence ? CopyOf(state) : WithoutOptions(state), StandbyRole.None);
 
     /// <summary>Replaces the state, unless its epoch has changed.</summary>
     public Task ChangeAsync(StandbyState state, StandbyState next) => AlterAsync(state, new() { State = next });
@@ -65,5 +77,11 @@ internal sealed class StandbyContext : BackupContext
         Failures.Check(result.Code, result.Error?.Message);
         if (request.State is { Role: var role } && role != state.Role)
             Log.LogStandbyRoleChanged(role);
+    }
+
+    private StandbyState Advance(StandbyState copy, StandbyRole role)
+    {
+        (copy.Role, copy.Epoch, copy.Coordinator) = (role, copy.Epoch + 1, ProcessId);
+        return copy;
     }
 }

@@ -209,14 +209,9 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
     {
         if (origin == ConfigSource.DynamicTopic && ConfigTable.Find(ConfigScope.Topic, key) is null)
             _unknownKeys.Add(key);
-        else if (
-            origin == ConfigSource.DynamicTopic
-            || (origin != ConfigSource.Default && SavedMetadata.ProducerKeys.Contains(key, StringComparer.Ordinal))
-        )
+        else if (origin == ConfigSource.DynamicTopic)
             _records.Add(ConfigResource.Topic(topic.Name).ToRecord(key, value));
-        else if (
-            SavedMetadata.RetentionKeys.Contains(key, StringComparer.Ordinal) && !_point.Point.TopicDefaults.Exists(one => one.Name == key)
-        )
+        else if (InheritedDefaults.Keys.Contains(key, StringComparer.Ordinal) && !_point.Point.TopicDefaults.Exists(one => one.Name == key))
             _point.Point.TopicDefaults.Add(new() { Name = key, Value = value });
     }
 

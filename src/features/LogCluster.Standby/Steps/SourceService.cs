@@ -21,6 +21,13 @@ internal sealed class SourceService(StandbyContext node)
     {
         using var turn = await _turn.AcquireAsync();
         var state = await RequirePrimaryAsync(request.ClusterId);
+        // The former source follows this cluster now. A later promotion makes it the primary, which a stale fence would stop.
+        if (state.AwaitsFence && request.StandbyClusterId == state.SourceClusterId)
+        {
+            await node.ChangeAsync(state, node.NextOf(state, state.Role));
+            state = await RequirePrimaryAsync(request.ClusterId);
+        }
+
         var selection = new StandbyState { Include = request.Include, Exclude = request.Exclude };
         if (request.IsFinal)
             await RequireIdleAsync(state, node.SelectedBy(selection), request.AbortsTransactions);
@@ -50,6 +57,7 @@ internal sealed class SourceService(StandbyContext node)
         var ids = point.Topics.Select(topic => topic.Id).ToHashSet();
         point.Positions.RemoveAll(position => !selection.Selects(position.Topic));
         point.Shares.RemoveAll(share => !ids.Contains(share.TopicId));
+        var isFenced = state.Role == StandbyRole.Fenced && (state.Include is [] || point.Topics.Exists(topic => state.Selects(topic.Name)));
         return new()
         {
             Point = point,
@@ -62,7 +70,7 @@ internal sealed class SourceService(StandbyContext node)
                     IncarnationId = broker.IncarnationId,
                 }),
             ],
-            FencedBy = state.Include is [] || point.Topics.Exists(topic => state.Selects(topic.Name)) ? state.Generation : Uuid.Zero,
+            FencedBy = isFenced ? state.Generation : Uuid.Zero,
             Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
             InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
         };
@@ -80,7 +88,7 @@ internal sealed class SourceService(StandbyContext node)
             throw new RetryLaterException("the role has just changed");
         var isOwn = state.Role == StandbyRole.None || state.Generation == request.Generation;
         if (request.IsFenced && !isOwn && !state.Generation.IsZero)
-            throw new PermanentFailureException("an earlier switchover has set a fence; to replace it, run logctl standby fence there");
+            throw new PermanentFailureException("an earlier promotion has set a fence; to replace it, run logctl standby fence there");
         var next = node.NextOf(state, request.IsFenced || !isOwn ? StandbyRole.Fenced : StandbyRole.None);
         if (request.IsFenced && isOwn)
             (next.Generation, next.Include, next.Exclude) = (request.Generation, request.Include, request.Exclude);

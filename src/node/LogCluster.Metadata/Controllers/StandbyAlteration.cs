@@ -89,7 +89,7 @@ internal sealed class StandbyAlteration(ControllerState state, Random random)
         }
 
         _records.Add(ConfigResource.AllBrokers.ToRecord(StandbyKeys.State, text));
-        if (config is not null || !next.IsCoordinated())
+        if (config is not null || !(next.IsCoordinated() || next.AwaitsFence))
             _records.Add(ConfigResource.AllBrokers.ToRecord(StandbyKeys.Config, config));
         return null;
     }

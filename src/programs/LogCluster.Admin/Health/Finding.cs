@@ -51,6 +51,7 @@ public abstract record Finding
                 or StandbyBlocked
                 or StandbyBehind
                 or StandbyNotReady
+                or SourceNotFenced
                 or QueueNameShadowed
                 or TopicShadowed
                 or SubscriberSlow
@@ -214,6 +215,9 @@ public abstract record Finding
     /// <summary>A failover would fail, or lose more than the lag limit allows.</summary>
     /// <param name="Problem">One or more sentences.</param>
     public sealed record StandbyNotReady(string Problem) : Finding;
+
+    /// <summary>The former primary has not acknowledged the fence of a failover.</summary>
+    public sealed record SourceNotFenced(string Source) : Finding;
 
     /// <summary>Tiered storage is failing for some partitions of a broker.</summary>
     /// <param name="Problem">The error of the first affected partition.</param>

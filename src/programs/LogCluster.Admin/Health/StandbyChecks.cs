@@ -11,6 +11,8 @@ public static class StandbyChecks
     /// <summary>Returns the findings for a standby status; none for an ordinary cluster.</summary>
     public static (Finding? Summary, List<Finding> Problems) Of(StandbyReport? report)
     {
+        if (report is { State: { Role: StandbyRole.None, AwaitsFence: true } promoted })
+            return (null, [new Finding.SourceNotFenced(promoted.Source)]);
         if (report is null or { State.Role: StandbyRole.None })
             return (null, []);
         var summary = new Finding.StandbySummary(

@@ -142,14 +142,17 @@ internal static class StandbyCommands
 
     private static LogctlCommand Failover(CommonOptions common)
     {
-        var force = Force("Promote although the source still accepts writes, as in a drill, or without a sync point.");
+        var force = Force("Promote although the source still accepts writes, or without a sync point.");
+        var drill = new Option<bool>("--drill") { Description = "Rehearse the failover. The source keeps running, and is never fenced." };
         var gap = OffsetGapOption();
         var command = new LogctlCommand(
             "failover",
             "Promote this cluster from its last sync point, without the source.",
-            "logctl standby failover --execute"
+            "logctl standby failover --execute",
+            "logctl standby failover --drill --execute"
         )
         {
+            drill,
             force,
             gap,
         };
@@ -161,6 +164,7 @@ internal static class StandbyCommands
                 {
                     Command = StandbyCommand.Failover,
                     Force = context.Get(force),
+                    IsDrill = context.Get(drill),
                     OffsetGap = context.Get(gap) ?? OffsetGaps.Default,
                 },
             StandbyOutput.ShowPromotion
@@ -169,7 +173,10 @@ internal static class StandbyCommands
 
     private static LogctlCommand Resync(CommonOptions common)
     {
-        var (topics, force) = (Parameter.Words("topic", "Blocked or deleted topics."), Force("Also accept topics that are not blocked."));
+        var (topics, force) = (
+            Parameter.Words("topic", "Blocked or deleted topics."),
+            Force("Also accept topics that are not blocked, and delete records without saving them.")
+        );
         topics.Arity = ArgumentArity.OneOrMore;
         var command = new LogctlCommand(
             "resync",
@@ -213,8 +220,12 @@ internal static class StandbyCommands
 
     private static LogctlCommand Stop(CommonOptions common)
     {
-        var force = Force("Also abandon a promotion that cannot finish.");
-        var command = new LogctlCommand("stop", "Stop following the source, and delete the copied topics.", "logctl standby stop --execute")
+        var force = Force("Also delete records that the source may lack, or abandon a promotion that cannot finish.");
+        var command = new LogctlCommand(
+            "stop",
+            "Stop following the source, and delete the copied topics. After a failover, cancel the pending fence.",
+            "logctl standby stop --execute"
+        )
         {
             force,
         };
@@ -229,7 +240,9 @@ internal static class StandbyCommands
                 return StandbyOutput.Conclude(
                     context,
                     report,
-                    request.Execute ? "This cluster is no longer a standby." : "To keep these topics instead, use logctl standby failover."
+                    request.Execute ? "This cluster is no longer a standby."
+                        : report.Topics is [] ? null
+                        : "To keep these topics instead, use logctl standby failover."
                 );
             }
         );

@@ -48,6 +48,8 @@ internal static class StandbyOutput
         Say(context, RoleOf(report.State));
         if (report.State is { Role: StandbyRole.None, Promotion: { IsDecided: true } last })
             ShowOutcome(context, last);
+        if (report.State.Role != StandbyRole.Promoting && FenceOf(report.State) is { } fence)
+            Say(context, fence);
         if (report.PointTimeMs >= 0)
             Say(
                 context,
@@ -101,10 +103,14 @@ internal static class StandbyOutput
             context,
             !outcome.IsDecided ? RoleOf(report.State)
                 : outcome.IsSwitchover ? "Move the clients to this cluster now."
-                : "Unless this is a drill, move the clients to this cluster, and keep them away from the source."
+                : request.IsDrill ? "The source is not affected. To end the drill, repeat your logctl standby start command."
+                : "Move the clients to this cluster, and keep them away from the source."
         );
-        if (outcome is { IsDecided: true, IsSwitchover: false })
-            Say(context, "When a LogCluster source returns, run there: logctl standby fence --execute");
+        if (outcome is { IsDecided: true, IsSwitchover: false } && !request.IsDrill)
+            Say(
+                context,
+                FenceOf(report.State) ?? "Unless a LogCluster source is fenced already, run there: logctl standby fence --execute"
+            );
         return outcome is { IsDecided: true, Problems: [] } ? ExitCode.Done : ExitCode.Failed;
     }
 
@@ -143,6 +149,11 @@ internal static class StandbyOutput
 
     private static string SourceOf(StandbyState state) =>
         $"{(state.IsKafka ? "Kafka" : "LogCluster")} cluster {state.SourceClusterId} at {state.Source}";
+
+    private static string? FenceOf(StandbyState state) =>
+        state.AwaitsFence
+            ? $"This cluster fences {state.Source} as soon as it responds. To cancel that, run: logctl standby stop --execute"
+            : null;
 
     private static string? RetryOf(StandbyReport report) => report.RetryReason.Length > 0 ? $"Retrying: {report.RetryReason}." : null;
 
