@@ -13,8 +13,12 @@ internal sealed class StandbyCoordinator(StandbyContext node, StandbyState state
 {
     private const int LogIntervalMs = 60_000;
 
+    /// <summary>How long a promotion waits for an unavailable partition before it defers the topic.</summary>
+    private const int DeferAfterMs = 10_000;
+
     private static readonly Backoff Retries = Backoff.FromMs(50, 2_000);
 
+    private readonly long _startMs = node.MonotonicMs;
     private volatile SyncRounds? _rounds;
     private long _logAtMs = long.MinValue;
 
@@ -72,7 +76,10 @@ internal sealed class StandbyCoordinator(StandbyContext node, StandbyState state
                 await node.ChangeAsync(current, node.NextOf(current, StandbyRole.Following));
                 break;
             case StandbyRole.Promoting:
-                await new Promotion(node, current, store, stop).RunAsync();
+                await new Promotion(node, current, store, stop).RunAsync(mayDefer: node.MonotonicMs - _startMs > DeferAfterMs);
+                break;
+            case StandbyRole.Verifying when current.Promotion!.IsCompared:
+                await new DeferredPromotion(node, current, store, stop).RunAsync();
                 break;
             default:
                 await new Promotion(node, current, store, stop).VerifyAsync(source.Client);

@@ -106,6 +106,16 @@ internal sealed class StandbyService
             report.Problems.Add($"The standby cannot be promoted now: {e.Message.TrimEnd('.')}.");
         }
 
+        if (report.State is { Role: StandbyRole.Verifying, Promotion.IsCompared: true })
+            report.Topics = DeferredPromotion
+                .TopicsIn(_node.Image)
+                .ConvertAll(name => new StandbyReport.StandbyTopic
+                {
+                    Name = name,
+                    IsOfQueue = _node.IsOfQueue(name),
+                    Status = CopyStatus.Failing,
+                    Problem = DeferredPromotion.Unavailable,
+                });
         report.RetryReason = (
             report.State.IsCoordinated() ? _coordinator?.RetryReason
             : Fences(report.State) ? _fence?.RetryReason

@@ -51,6 +51,11 @@ public sealed class BrokerClient : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
+    /// <summary>
+    /// Whether a request outlasts its timeout while bytes of a response keep arriving, as on a slow link. Set it before the first request.
+    /// </summary>
+    public bool TimesOutOnSilence { get; set; }
+
     /// <summary>The certificate of the broker; null without TLS.</summary>
     public PeerCertificate? Certificate => _channel.Certificate;
 
@@ -141,7 +146,7 @@ public sealed class BrokerClient : IDisposable
     private async Task<BrokerResponse<TResponse>> ReceiveAsync<TResponse>(PendingRequest<TResponse> pending, ApiKey key, TimeSpan timeout)
         where TResponse : IMessage<TResponse>
     {
-        using var deadline = BreakAfter(timeout, key);
+        using var deadline = TimesOutOnSilence ? BreakAfterSilence(timeout, key) : BreakAfter(timeout, key);
         return await pending.Task;
     }
 
@@ -173,6 +178,19 @@ public sealed class BrokerClient : IDisposable
             timeout,
             Timeout.InfiniteTimeSpan
         );
+
+    private ITimer BreakAfterSilence(TimeSpan timeout, ApiKey key)
+    {
+        var seen = (_received.Current, _channel.Incoming.ReceivedBytes);
+        return _time.CreateTimer(_ => Check(), null, timeout, timeout);
+
+        void Check()
+        {
+            (var before, seen) = (seen, (_received.Current, _channel.Incoming.ReceivedBytes));
+            if (seen == before)
+                Break(new IOException($"{Remote} did not respond to {key} within {timeout.TotalMilliseconds} ms."));
+        }
+    }
 
     private async Task LogInAsync(ILogin login, TimeSpan timeout)
     {

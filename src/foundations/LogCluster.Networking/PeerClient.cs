@@ -37,6 +37,9 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     /// <summary>Called on any thread when the connection fails. The next request reconnects.</summary>
     public Action? Broken { get; set; }
 
+    /// <inheritdoc cref="BrokerClient.TimesOutOnSilence"/>
+    public bool TimesOutOnSilence { get; set; }
+
     /// <summary>
     /// Returns whether the peer closed the connection within the given period and has not accepted a new connection since.
     /// </summary>
@@ -102,6 +105,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
             timeout < ConnectTimeoutMax ? timeout : ConnectTimeoutMax,
             abandoned
         );
+        client.TimesOutOnSilence = TimesOutOnSilence;
         _client = client;
         Volatile.Write(ref _closedByPeerAt, Never);
         if (!_isDisposed)

@@ -12,6 +12,9 @@ public sealed class PeerClients<TKey>(IDialer dialer, string clientId, TimeProvi
     private readonly SortedDictionary<TKey, PeerClient> _clients = [];
     private bool _isDisposed;
 
+    /// <inheritdoc cref="BrokerClient.TimesOutOnSilence"/>
+    public bool TimesOutOnSilence { get; init; }
+
     /// <summary>Returns the client for a peer. After the disposal, the client fails each request with <see cref="IOException"/>.</summary>
     public PeerClient For(TKey key)
     {
@@ -20,6 +23,7 @@ public sealed class PeerClients<TKey>(IDialer dialer, string clientId, TimeProvi
             if (_clients.TryGetValue(key, out var known))
                 return known;
             var client = _clients[key] = new PeerClient(dialer, clientId, time);
+            client.TimesOutOnSilence = TimesOutOnSilence;
             if (_isDisposed)
                 client.Dispose();
             return client;

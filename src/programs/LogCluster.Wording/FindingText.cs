@@ -11,6 +11,11 @@ namespace LogCluster.Wording;
 /// <summary>Builds the message for each <c>logctl health</c> finding, including a suggested command.</summary>
 public static class FindingText
 {
+    /// <summary>Describes the topics that a promotion has left hidden.</summary>
+    public static string OfDeferred(IReadOnlyList<string> topics) =>
+        $"the promotion of {Excerpt.OfNames([.. topics])} waits for unavailable replicas. Bring them back online, "
+        + "or delete these topics with: logctl standby stop --force --execute";
+
     public static string Of(Finding? finding) =>
         finding switch
         {
@@ -126,6 +131,7 @@ public static class FindingText
                 $"{f.Topic} is blocked, because {f.Reason}. To preview the repair, run: logctl standby resync {f.Topic}",
             Finding.StandbyBehind f =>
                 $"the sync point lacks {Excerpt.OfNames([.. f.Topics])}, because {f.Reason}. See: logctl standby status",
+            Finding.TopicsDeferred f => OfDeferred(f.Topics),
             Finding.SourceNotFenced f => $"the former primary at {f.Source} is not fenced yet, so keep clients away from it. "
                 + "If it is gone for good, run: logctl standby stop --execute",
             Finding.StandbyNotReady f => $"the standby is not ready for a failover. {f.Problem} See: logctl standby status",

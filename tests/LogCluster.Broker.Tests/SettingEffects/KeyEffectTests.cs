@@ -51,7 +51,7 @@ public sealed class KeyEffectTests
         ),
         (
             "LogCluster.Broker.Tests/Standbys/StandbyAccessTests.cs",
-            ["logcluster.standby.state", "logcluster.standby.source.credentials", "standby.copy"]
+            ["logcluster.standby.state", "logcluster.standby.source.credentials", "standby.copy", "standby.deferred"]
         ),
         ("LogCluster.Broker.Tests/Backups/RestoreComparisonTests.cs", ["restore.origin"]),
         ("LogCluster.Broker.Tests/Producing/PartitionerTests.cs", ["key.partitioner", "key.partitioner.detected"]),

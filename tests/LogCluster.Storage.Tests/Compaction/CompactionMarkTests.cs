@@ -101,6 +101,27 @@ public sealed class CompactionMarkTests
             Assert.False(directories.Find(Name)!.Marks.RequiresRefetch);
     }
 
+    [Fact]
+    public void A_restart_raises_the_mark_only_if_another_binary_has_compacted_the_log()
+    {
+        var disk = new SimulatedDisk(1);
+        using (var directories = Prepare(disk))
+            directories.WriteCheckpoints();
+        using (var directories = Open(disk))
+            Assert.Equal((2, CompactionMark.None), (directories.Find(Name)!.CompactedOffset, directories.Find(Name)!.Marks.Current));
+
+        disk.ReplaceText("/a/cleaner-offset-checkpoint", "0\n1\nt 0 3\n");
+        using (var directories = Open(disk))
+        {
+            Append(directories.Find(Name)!, "other", "2");
+            Compact(directories.Find(Name)!, NowMs);
+            directories.WriteCheckpoints();
+        }
+
+        using (var directories = Open(disk))
+            Assert.Equal((4, 3), (directories.Find(Name)!.CompactedOffset, directories.Find(Name)!.Marks.Current.EndOffset));
+    }
+
     private static void CrashAtEachStep(Action<LogDirectorySet> change, Action<PartitionLog> check)
     {
         for (var (step, hasCrashed) = (1, true); hasCrashed; step++)

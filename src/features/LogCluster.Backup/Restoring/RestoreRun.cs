@@ -192,7 +192,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await node.FetchImageAsync();
     }
 
-    private Task WritePositionsAsync()
+    /// <summary>Restores the committed offsets of the topics that are still hidden.</summary>
+    public Task WritePositionsAsync()
     {
         foreach (var topic in Topics)
             topic.Positions.ForEach(position => position.TopicId = topic.Id);

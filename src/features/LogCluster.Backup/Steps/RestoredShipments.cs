@@ -46,7 +46,7 @@ internal static class RestoredShipments
     }
 
     private static IEnumerable<TopicImage> CopiesIn(MetadataImage image) =>
-        image.Standby.IsStandby() ? image.Topics.Values.Where(topic => image.IsStandbyCopy(topic.Name)) : [];
+        image.Standby.IsCoordinated() ? image.Topics.Values.Where(topic => image.Standby.Selects(topic.Name)) : [];
 
     private static TopicImage? FindCopy(Uuid sourceId, MetadataImage image) =>
         CopiesIn(image).FirstOrDefault(topic => TopicCopy.CurrentOf(topic.Name, image)?.SourceId == sourceId);

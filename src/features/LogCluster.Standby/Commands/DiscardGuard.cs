@@ -12,6 +12,11 @@ internal sealed class DiscardGuard(StandbyContext node, StandbyState state, Poin
 {
     private const string SourceLacks = "the source lacks them";
 
+    private string Alternative =>
+        state.IsFollowing() ? "use logctl standby failover"
+        : state.IsCoordinated() ? "bring their replicas back online"
+        : "use --exclude";
+
     /// <summary>Checks the plans of a failback or resync.</summary>
     public void Check(List<RejoinPlan> plans) =>
         Reject(plans.Where(plan => plan.LosesRecords).Select(plan => plan.Topic.Name), SourceLacks);
@@ -60,8 +65,7 @@ internal sealed class DiscardGuard(StandbyContext node, StandbyState state, Poin
         if (!request.Force && topics.ToList() is [_, ..] names)
             throw new PermanentFailureException(
                 $"this cluster may have the only copy of records in {Excerpt.OfNames(names)}, because {reason}; "
-                    + (state.IsStandby() ? "to keep them, use logctl standby failover; " : "to keep them, use --exclude; ")
-                    + "to delete them, add --force"
+                    + $"to keep them, {Alternative}; to delete them, add --force"
             );
     }
 }

@@ -38,6 +38,8 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             (StandbyCommand.Fence or StandbyCommand.Unfence, StandbyRole.None or StandbyRole.Fenced) => await FenceAsync(),
             (StandbyCommand.Stop, StandbyRole.Following or StandbyRole.Cancelling) => await StopAsync(),
             (StandbyCommand.Stop, StandbyRole.Promoting) when request.Force => await StopAsync(),
+            (StandbyCommand.Stop, StandbyRole.Verifying) when DeferredPromotion.TopicsIn(node.Image) is [_, ..] deferred =>
+                await AbandonAsync(deferred),
             (StandbyCommand.Stop, StandbyRole.None) when state.AwaitsFence => await CancelFenceAsync(),
             (_, StandbyRole.None or StandbyRole.Fenced) => throw new PermanentFailureException("this cluster is not a standby"),
             (_, StandbyRole.Following) => throw new PermanentFailureException("this cluster is a standby, which already rejects writes"),
@@ -151,6 +153,16 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
 
     private Task<StandbyReport> CancelFenceAsync() =>
         CommitAsync(new() { State = state, Notes = [FenceCancelled] }, node.NextOf(state, StandbyRole.None));
+
+    /// <summary>Ends a promotion without its deferred topics, which the controller deletes.</summary>
+    private async Task<StandbyReport> AbandonAsync(List<string> deferred)
+    {
+        await _guard.CheckDeletionAsync(deferred);
+        var (report, next) = (ReportOn(state), node.EndOf(state));
+        report.Topics.RemoveAll(topic => !node.Image.IsDeferred(topic.Name));
+        next.Promotion!.Problems = Promotion.Extend(next.Promotion.Problems, $"An operator has deleted {Excerpt.OfNames(deferred)}.");
+        return await CommitAsync(report, next);
+    }
 
     private async Task<StandbyReport> StopAsync()
     {

@@ -41,6 +41,16 @@ internal sealed class CopiedLog(Partition partition, LeaderEpoch epoch, SourcePa
     /// <summary>The monotonic time of the last fetch into the empty log; null if the log had records from the start.</summary>
     public long? FirstFetchMs { get; set; }
 
+    /// <summary>
+    /// The source's high watermark when it last sent compacted records; -1 before the first fetch. The records that replaced the missing
+    /// ones are below this offset, so a sync point with a lower end offset may lack keys.
+    /// </summary>
+    public long SupersededEndOffset
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    } = -1;
+
     /// <summary>Records that the log equals the source below an offset, from which it may be fetched.</summary>
     public void OnValidated(long nextOffset) => Advance(new CopyState.Validated(nextOffset));
 

@@ -15,7 +15,6 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
     private const int RetryMs = 1_000;
 
     private readonly Dictionary<PeerAddress, SourceFetcher> _fetchers = [];
-    private readonly Pacer _pacer = new(() => state.BytesPerSecond, node.Time);
     private volatile Dictionary<Partition, CopiedLog> _logs = [];
 
     /// <summary>Why some partitions have no fetcher; empty if all have one.</summary>
@@ -46,6 +45,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
                 described.CopiedOffset = copy.IsRestEmpty && offset == copy.NextOffset ? copy.SourceEndOffset : offset;
                 described.SourceEndOffset = copy.SourceEndOffset;
                 described.SourceEpoch = log.Source.Epoch;
+                described.SupersededEndOffset = log.SupersededEndOffset;
                 break;
         }
     }
@@ -103,7 +103,7 @@ internal sealed class LogCopier(StandbyContext node, StandbyState state)
             fetcher.Logs = [.. byLeader[broker]];
         foreach (var added in byLeader.Where(leader => !_fetchers.ContainsKey(leader.Key)))
         {
-            _fetchers[added.Key] = new(node, source, added.Key, _pacer, stop) { Logs = [.. added] };
+            _fetchers[added.Key] = new(node, source, added.Key, stop) { Logs = [.. added] };
             _ = node.Runtime.Loops.RunAsync("standby fetcher", _fetchers[added.Key].RunAsync);
         }
     }

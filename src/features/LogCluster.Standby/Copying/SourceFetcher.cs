@@ -13,7 +13,7 @@ namespace LogCluster.Standby.Copying;
 /// leader epoch against which its log was validated. A failing partition does not delay the others. Any thread may set
 /// <see cref="Logs"/>.
 /// </summary>
-internal sealed class SourceFetcher(StandbyContext node, SourceClient source, PeerAddress broker, Pacer pacer, CancellationToken stop)
+internal sealed class SourceFetcher(StandbyContext node, SourceClient source, PeerAddress broker, CancellationToken stop)
 {
     private const int WaitMs = 200;
 
@@ -25,11 +25,19 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
 
     private const int ThrottleMsMax = 30_000;
 
+    /// <summary>The target duration of a fetch. Nothing is stored until its response is complete, so a slow link gets small ones.</summary>
+    private const int FetchMs = 2_000;
+
+    private const int LinkBytesMin = 64 << 10;
+
     private readonly LogValidator _validator = new(node, source, broker);
     private readonly FetcherSession _session = new();
 
     /// <summary>The logs in the fetch session, with their fetch offsets.</summary>
     private readonly Dictionary<TopicIdPartition, (CopiedLog Log, long Offset)> _fetched = [];
+
+    /// <summary>The bytes that the link carries within <see cref="FetchMs"/>, as measured by the last large fetch.</summary>
+    private long _linkBytes = 4 * LinkBytesMin;
 
     public List<CopiedLog> Logs
     {
@@ -69,7 +77,7 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         var (bytes, throttleMs) = _fetched.Count == 0 ? default : await FetchAsync();
         if (source.State.IsKafka && throttleMs == 0)
             await FindEmptyEndsAsync();
-        await pacer.PayAsync(bytes, stop);
+        await node.Throttle.PayAsync(bytes, stop);
         await AwaitFollowersAsync();
         // Kafka does not delay DeleteRecords for a standby, so the copy must outrun the consumers that delete what they have read.
         var continues = bytes > 0 && (source.State.IsKafka || logs.Exists(log => log.HasBacklog));
@@ -113,12 +121,14 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         {
             MaxWaitMs = WaitMs,
             MinBytes = 1,
-            MaxBytes = FetchBytes,
+            MaxBytes = (int)Math.Min(FetchBytes, _linkBytes),
             WantsMarks = !source.State.IsKafka,
             IsStandby = !source.State.IsKafka,
         };
         _session.Write(request);
+        var startMs = node.MonotonicMs;
         using var response = await source.FetchAsync(broker, request);
+        var durationMs = Math.Max(1, node.MonotonicMs - startMs);
         if (response.Body.ErrorCode != ErrorCode.None)
             _session.OnRejected(response.Body.ErrorCode);
         else if (isFull)
@@ -133,6 +143,8 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
             }
         }
 
+        if (bytes >= request.MaxBytes / 2 || durationMs > FetchMs)
+            _linkBytes = Math.Max(LinkBytesMin, bytes * FetchMs / durationMs);
         return (bytes, response.Body.ThrottleTimeMs);
     }
 
@@ -142,7 +154,10 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
         {
             SourceClient.Check(answer.ErrorCode, "READ on the topic");
             var (partition, offset) = (log.Partition, log.NextOffset);
-            var (batches, nextOffset) = SelectBatches(log, answer.Records.Memory);
+            var (batches, nextOffset, hasGap) = SelectBatches(log, answer.Records.Memory);
+            // An earlier leader or process may have copied compacted records too.
+            var mayHaveGap = hasGap || (log.SupersededEndOffset < 0 && partition.Log is { Config.Compacts: true, View.IsEmpty: false });
+            log.SupersededEndOffset = Math.Max(log.SupersededEndOffset, mayHaveGap ? answer.HighWatermark : 0);
             if (!batches.IsEmpty && node.Partitions.Directories.Of(partition.Log).LacksHeadroom(batches.Length))
                 throw new RetryLaterException($"the disk of broker {node.Self} is nearly full");
             var fetched = new FetchedPartition(offset, batches, answer.HighWatermark, answer.LogStartOffset, Diverging: null)
@@ -173,17 +188,21 @@ internal sealed class SourceFetcher(StandbyContext node, SourceClient source, Pe
     }
 
     /// <summary>Returns the whole batches up to the validated epoch. A deposed leader may send those of its successor.</summary>
-    private static (ReadOnlyMemory<byte> Batches, long NextOffset) SelectBatches(CopiedLog log, ReadOnlyMemory<byte> records)
+    private static (ReadOnlyMemory<byte> Batches, long NextOffset, bool HasGap) SelectBatches(CopiedLog log, ReadOnlyMemory<byte> records)
     {
-        var (length, nextOffset) = (0, log.NextOffset);
+        var (length, nextOffset, hasGap) = (0, log.NextOffset, false);
         BatchReadStatus status;
         while (
             (status = RecordBatchView.TryRead(records.Span[length..], out var batch)) == BatchReadStatus.Complete
             && batch.Header.LeaderEpoch.Value <= log.Source.Epoch
         )
+        {
+            hasGap |= batch.Header.NextOffset - Math.Min(nextOffset, batch.Header.BaseOffset) > batch.Header.RecordCount;
             (length, nextOffset) = (length + batch.SizeBytes, batch.Header.NextOffset);
+        }
+
         return length > 0 || status == BatchReadStatus.Incomplete
-            ? (records[..length], nextOffset)
+            ? (records[..length], nextOffset, hasGap)
             : throw new RetryLaterException(
                 $"the batch at offset {nextOffset} of source partition {log.Source.Id.Partition} is corrupt, "
                     + "or has a format before Kafka 0.11"

@@ -44,13 +44,19 @@ internal sealed class Assessment
             .Select(topic => (topic.Name, topic.Problem))
             .Concat(Absent.Select(saved => (saved.Name, saved.Problem.Length > 0 ? saved.Problem : NotCopied)));
 
-    public static async Task<Assessment> TakeAsync(StandbyContext node, StandbyState state, PointStore store)
+    /// <param name="only">Restricts the assessment to some of the selected topics.</param>
+    public static async Task<Assessment> TakeAsync(
+        StandbyContext node,
+        StandbyState state,
+        PointStore store,
+        Predicate<string>? only = null
+    )
     {
         // A newer sync point advances the log start offsets, so the older one would seem incomplete.
         for (var attemptsLeft = 3; ; attemptsLeft--)
         {
             var (stored, image) = (await store.ReadAsync(state), node.Image);
-            var topics = image.Topics.Values.Where(topic => state.Selects(topic.Name)).ToList();
+            var topics = image.Topics.Values.Where(topic => state.Selects(topic.Name) && only?.Invoke(topic.Name) != false).ToList();
             var logs = await new LeaderCalls(node, state).DescribeAsync(
                 topics.SelectMany(topic =>
                     LeaderCalls.LogsOf(topic, index => stored?.Find(topic.Name)?.Partitions.ElementAtOrDefault(index)?.CopiedOffset ?? 0)
@@ -64,6 +70,9 @@ internal sealed class Assessment
     /// <summary>Returns whether a log has neither restarted nor changed its history since a sync point was taken.</summary>
     public static bool Continues(StandbyLog log, SavedPartition saved) =>
         log.StartOffset <= saved.StartOffset && log.LastEpoch <= saved.LeaderEpoch;
+
+    /// <summary>Returns whether each partition of a topic has a leader and enough in-sync replicas.</summary>
+    public bool IsAvailable(AssessedTopic topic) => Logs.Of(topic.Image)?.TrueForAll(log => log.IsWritable) == true;
 
     private AssessedTopic Assess(TopicImage topic)
     {

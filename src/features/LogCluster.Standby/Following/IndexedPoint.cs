@@ -22,6 +22,9 @@ internal sealed class IndexedPoint(SyncPoint sync)
 
     public Selection Selection => field ??= new(Everything, sync.Point);
 
+    /// <summary>The ids of the selected and the internal topics.</summary>
+    public IEnumerable<Uuid> TopicIds => Topics.Select(topic => topic.Id).Concat(sync.InternalTopicIds);
+
     /// <summary>The settings that pause the retention of restored topics, by topic. The selection omits them.</summary>
     private ILookup<string, ConfigRecord> Pauses =>
         field ??= sync
@@ -44,6 +47,9 @@ internal sealed class IndexedPoint(SyncPoint sync)
                 one.Offset < earlier.MetadataOffset && !earlier.Registrations.Exists(known => known.IncarnationId == one.IncarnationId)
             )
         );
+
+    /// <summary>Returns whether the source still has any topic of an earlier point. A reinstalled cluster has none.</summary>
+    public bool SharesTopicsWith(IndexedPoint earlier) => TopicIds.Intersect(earlier.TopicIds).Any();
 
     public bool IsOfQueue(string topic) => Selection.IsOfQueue(ConfigResource.Topic(topic));
 

@@ -17,6 +17,7 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
     private const int StallMsMin = 10_000;
 
     private const string Outdated = "the source has changed its log since the sync point";
+    private const string Compacted = "the source has compacted records of the sync point before they were copied";
 
     private static readonly RetryPolicy CopyPolls = new(FirstPauseMs: 25, DoubledPauseMsMax: 400);
 
@@ -121,10 +122,13 @@ internal sealed class PointWaiter(StandbyContext node, StandbyState state, Index
 
     /// <summary>A log that was validated against an older source leader may hold records that the point's leader never had.</summary>
     private static bool Contains(StandbyLog log, SavedPartition saved) =>
-        log.SourceEpoch >= saved.LeaderEpoch && log.CopiedOffset >= saved.EndOffset && Assessment.Continues(log, saved);
+        log.SourceEpoch >= saved.LeaderEpoch
+        && log.CopiedOffset >= saved.EndOffset
+        && log.SupersededEndOffset <= saved.EndOffset
+        && Assessment.Continues(log, saved);
 
     private static string ProblemOf(StandbyLog log, SavedPartition saved) =>
-        !Assessment.Continues(log, saved) || (log.SourceEpoch > saved.LeaderEpoch && log.SourceEndOffset < saved.EndOffset)
-            ? Outdated
-            : log.Problem;
+        !Assessment.Continues(log, saved) || (log.SourceEpoch > saved.LeaderEpoch && log.SourceEndOffset < saved.EndOffset) ? Outdated
+        : log.CopiedOffset >= saved.EndOffset && log.SupersededEndOffset > saved.EndOffset ? Compacted
+        : log.Problem;
 }

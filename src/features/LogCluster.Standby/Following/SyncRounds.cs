@@ -15,7 +15,8 @@ namespace LogCluster.Standby.Following;
 /// 5. release   what only the previous point required: old records, and the copies of deleted topics
 /// </code>
 /// A point with a topic that is behind weakens a failover, and a dying source produces exactly such points. It is therefore stored only if
-/// that topic is blocked, or has been failing for half the lag limit.
+/// that topic is blocked, or has been failing for half the lag limit. Such a topic keeps the records of its previous entry, unless a disk
+/// is nearly full.
 /// </summary>
 internal sealed class SyncRounds(StandbyContext node, SourceCluster source, PointStore store, CancellationToken stop)
 {
@@ -32,25 +33,29 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
     /// <summary>The duration of the last snapshot.</summary>
     private long _snapshotMs;
 
+    private long _dueMs;
+
+    /// <summary>The monotonic time from which sync points may use the link again. They get at most half of the throttle.</summary>
+    private long _throttledUntilMs = long.MinValue;
+
     /// <summary>The newest point from the source, against which the status measures the lag. Any thread may read it.</summary>
     public IndexedPoint? Latest { get; private set; }
 
     /// <summary>The monotonic time at which the next round is due.</summary>
-    public long DueMs { get; private set; }
+    public long DueMs => Math.Max(_dueMs, _throttledUntilMs);
 
     private StandbyState State => source.Client.State;
 
     /// <summary>Runs a round. Returns null if it has stored a point with all topics, and otherwise a topic's problem.</summary>
     public async Task<string?> RunAsync(TakeSyncPointRequest request)
     {
-        (var failingSinceMs, _failingSinceMs, DueMs) = (_failingSinceMs, [with(StringComparer.Ordinal)], node.MonotonicMs + IntervalMs);
+        (var failingSinceMs, _failingSinceMs, _dueMs) = (_failingSinceMs, [with(StringComparer.Ordinal)], node.MonotonicMs + IntervalMs);
         var before = await Assessment.TakeAsync(node, State, store);
         var (timeMs, startMs) = (node.Time.WallClockMs(), node.MonotonicMs);
-        request.StandbyClusterId = node.Services.ClusterId;
-        var point = new IndexedPoint(await source.TakePointAsync(request, before.Stored?.Sync));
+        var point = await TakePointAsync(request, before.Stored);
         // One slow snapshot must not delay the next sync point, and no number of them may make it late.
         (var previousMs, _snapshotMs) = (_snapshotMs, node.MonotonicMs - startMs);
-        DueMs = startMs + Math.Max(IntervalMs, Math.Min(DutyCycle * Math.Min(previousMs, _snapshotMs), State.LagMs / 4));
+        _dueMs = startMs + Math.Max(IntervalMs, Math.Min(DutyCycle * Math.Min(previousMs, _snapshotMs), State.LagMs / 4));
         // Equal times mean that a topic is current, so a clock that goes back must not repeat one.
         while (before.Stored?.Topics.Exists(topic => topic.TimeMs == timeMs) == true)
             timeMs--;
@@ -69,9 +74,41 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
             topic => failingSinceMs.GetValueOrDefault(topic.Name, node.MonotonicMs),
             StringComparer.Ordinal
         );
+        if (State.Role == StandbyRole.Following && !behind.TrueForAll(topic => MayStayBehind(topic.Name, before.Stored)))
+            point = await OmitDeletedAsync(point, behind);
+        behind.RemoveAll(topic => point.Find(topic.Name) is null);
         if (behind.TrueForAll(topic => MayStayBehind(topic.Name, before.Stored)))
-            await StoreAsync(Merge(point, before.Stored), startMs);
+            await StoreAsync(point, before.Stored, startMs);
         return behind.Select(topic => $"{topic.Name} is behind, because {BlockOf(topic.Name) ?? topic.Problem}").FirstOrDefault();
+    }
+
+    private async Task<IndexedPoint> TakePointAsync(TakeSyncPointRequest request, IndexedPoint? previous)
+    {
+        request.StandbyClusterId = node.Services.ClusterId;
+        var point = await source.TakePointAsync(request, previous?.Sync);
+        if (State.BytesPerSecond == long.MaxValue)
+            return new(point);
+        var bytes = source.DeltaBytes ?? VersionPrefix.Encode(point).Length;
+        node.Throttle.Charge(bytes);
+        _throttledUntilMs = Math.Max(_throttledUntilMs, node.MonotonicMs) + (2 * 1_000L * bytes / State.BytesPerSecond);
+        return new(point);
+    }
+
+    /// <summary>
+    /// Removes the topics that are behind because the source has deleted them since the point. Their records can never be copied, so
+    /// short-lived queues would otherwise prevent every sync point. Only a later point tells a deletion from a failure.
+    /// </summary>
+    private async Task<IndexedPoint> OmitDeletedAsync(IndexedPoint point, List<SavedTopic> behind)
+    {
+        var later = await TakePointAsync(new(), point);
+        var deletedIds = behind.Select(topic => topic.Id).Except(later.TopicIds).ToHashSet();
+        if (deletedIds.Count == 0 || later.HasLostMetadataSince(point) || !later.SharesTopicsWith(point))
+            return point;
+        var sync = StandbyContext.CopyOf(point.Sync);
+        sync.Point.Topics.RemoveAll(topic => deletedIds.Contains(topic.Id));
+        var remaining = new IndexedPoint(sync);
+        await new TopicFollower(node, source.Client, remaining, stop).FollowDeletionsAsync();
+        return remaining;
     }
 
     private string? BlockOf(string topic) =>
@@ -131,24 +168,34 @@ internal sealed class SyncRounds(StandbyContext node, SourceCluster source, Poin
         && long.TryParse(copy.Detail, CultureInfo.InvariantCulture, out var deletedMs)
         && (node.IsOfQueue(topic) || node.Clock.RetentionMs - deletedMs > DeletedCopyMs);
 
-    private async Task StoreAsync(IndexedPoint point, long monotonicMs)
+    private async Task StoreAsync(IndexedPoint point, IndexedPoint? previous, long monotonicMs)
     {
-        await store.WriteAsync(State, point, monotonicMs);
-        var image = node.Image;
-        await new LeaderCalls(node, State).ReleaseAsync([
+        var merged = Merge(point, previous);
+        await store.WriteAsync(State, merged, monotonicMs);
+        var (image, leaders) = (node.Image, new LeaderCalls(node, State));
+        var full = point.Topics.TrueForAll(topic => topic.TimeMs == point.TimeMs) ? [] : await leaders.FindFullBrokersAsync();
+        await leaders.ReleaseAsync([
             .. from topic in point.Topics
-            where topic.TimeMs == point.TimeMs && image.Topics.ContainsKey(topic.Name)
+            let copy = image.FindTopic(topic.Name)
+            where copy is not null
             from saved in topic.Partitions
+            where topic.TimeMs == point.TimeMs || NeedsRoom(topic, copy.Partitions.GetValueOrDefault(saved.Index))
             select new LogOffset
             {
-                TopicId = image.Topics[topic.Name].Id,
+                TopicId = copy.Id,
                 Partition = saved.Index,
                 Offset = LeaderCalls.FinalOffsetOf(saved),
                 StartOffset = saved.StartOffset,
             },
         ]);
         await node.SelectedBy(State)
-            .Where(topic => point.Find(topic.Name) is null && IsExpired(topic.Name, image))
+            .Where(topic => merged.Find(topic.Name) is null && IsExpired(topic.Name, image))
             .ForEachAsync(TopicChanges.ChangesAtOnce, topic => new TopicChanges(node, State, image).DeleteAsync(topic.Name));
+
+        // A topic that is behind can catch up only if it deletes and compacts like its source. No promotion truncates it now.
+        bool NeedsRoom(SavedTopic topic, PartitionImage? partition) =>
+            partition?.Replicas.Any(full.Contains) == true
+            && TopicCopy.CurrentOf(topic.Name, image) is { Phase: CopyPhase.Following } following
+            && following.SourceId == topic.Id;
     }
 }

@@ -24,7 +24,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
             .Where(copy => copy?.Phase is CopyPhase.Following or CopyPhase.Blocked)
             .Select(copy => copy!.SourceId)
             .ToList();
-        var present = point.Topics.Select(topic => topic.Id).Concat(point.Sync.InternalTopicIds).ToHashSet();
+        var present = point.TopicIds.ToHashSet();
         if (known.Count > 0 && !present.Overlaps(known.Concat(stored?.Sync.InternalTopicIds ?? [])))
             throw new PermanentFailureException(
                 "the source has none of the copied topics, so it may have lost its data; "
@@ -35,9 +35,7 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
             await new LeaderCalls(node, State).AbortTransactionsAsync();
         if (point.HasLostMetadataSince(stored))
             await topics.ForEachAsync(TopicChanges.ChangesAtOnce, topic => BlockIfLostAsync(topic.Name, present, image));
-        await topics
-            .Where(topic => point.Find(topic.Name) is null)
-            .ForEachAsync(TopicChanges.ChangesAtOnce, topic => OnDeletedAsync(topic, node.Image));
+        await FollowDeletionsAsync();
         await point
             .Topics.Where(topic => topic.Problem.Length == 0)
             .ForEachAsync(TopicChanges.ChangesAtOnce, async topic =>
@@ -52,6 +50,12 @@ internal sealed class TopicFollower(StandbyContext node, SourceClient source, In
                 }
             });
     }
+
+    /// <summary>Marks or removes the topics that the sync point lacks.</summary>
+    public Task FollowDeletionsAsync() =>
+        node.SelectedBy(State)
+            .Where(topic => point.Find(topic.Name) is null)
+            .ForEachAsync(TopicChanges.ChangesAtOnce, topic => OnDeletedAsync(topic, node.Image));
 
     private Task BlockIfLostAsync(string topic, HashSet<Uuid> present, MetadataImage image) =>
         TopicCopy.CurrentOf(topic, image) is { Phase: CopyPhase.Following } copy && !present.Contains(copy.SourceId)

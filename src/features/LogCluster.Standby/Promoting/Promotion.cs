@@ -18,9 +18,10 @@ namespace LogCluster.Standby.Promoting;
 /// 3. finish     the logs as a restore does: abort open transactions, rewind exchanges, reserve schema ids
 /// 4. replace    a former primary's transactions, queues, offsets, users and permissions
 /// 5. restore    the offsets, queues and bindings of the sync point
-/// 6. show       all topics at once, with the role Verifying
+/// 6. show       all available topics at once, with the role Verifying
 /// 7. compare    the cluster with the sync point, and clear the role
 /// </code>
+/// A topic with an unavailable partition skips steps 1 to 3, and stays hidden. <see cref="DeferredPromotion"/> finishes it after step 7.
 /// </summary>
 internal sealed class Promotion(StandbyContext node, StandbyState state, PointStore store, CancellationToken stop)
 {
@@ -32,8 +33,6 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     private const int SentenceBytesMax = 400;
 
     private static readonly RetryPolicy RevocationPolls = RetryPolicy.Every(200) with { EndsByDeadline = true };
-
-    private readonly LeaderCalls _leaders = new(node, state);
 
     /// <summary>Returns a list of an outcome with more sentences, within its size limit.</summary>
     public static List<string> Extend(List<string> known, params IEnumerable<string> sentences)
@@ -49,7 +48,8 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
             .Select(same => $"{Excerpt.OfNames([.. same])} may be incomplete or inconsistent: {same.Key}.");
 
     /// <summary>Runs steps 1 to 6.</summary>
-    public async Task RunAsync()
+    /// <param name="mayDefer">Whether an election has had enough time, so that an unavailable topic no longer delays the others.</param>
+    public async Task RunAsync(bool mayDefer)
     {
         Invariant.Check(state is { Role: StandbyRole.Promoting, Promotion: not null });
         var assessment = await Assessment.TakeAsync(node, state, store);
@@ -60,18 +60,18 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
             assessment = await Assessment.TakeAsync(node, state, store);
         }
 
-        if (assessment.Topics.Find(topic => assessment.Logs.Require(topic.Image).Exists(log => !log.IsWritable)) is { } weak)
-            throw new RetryLaterException($"{weak.Name} has fewer in-sync replicas than min.insync.replicas");
-        var (plan, ends) = (PromotionPlanner.Plan(node, assessment), await FindEndsAsync(assessment));
+        var available = await DeferUnavailableAsync(assessment, mayDefer);
+        var completion = new LogCompletion(node, state, assessment, available);
+        var (plan, ends) = (PromotionPlanner.Plan(node, assessment), await completion.FindEndsAsync());
         var decided = StandbyContext.CopyOf(state);
         if (!state.Promotion.IsDecided)
         {
-            Describe(decided.Promotion!, assessment, plan, ends);
+            decided.Promotion!.DiscardedOffsets = completion.CountDiscarded(ends);
+            Describe(decided.Promotion, assessment, plan, available);
             await node.ChangeAsync(state, decided);
         }
 
-        await _leaders.TruncateAsync(ends, stop);
-        await _leaders.FinishAsync([.. assessment.Topics.SelectMany(topic => FinishOf(topic, assessment))]);
+        await completion.RunAsync(ends, stop);
         var hadConsumers = await ReplaceStateAsync(assessment, plan);
         await new RestoreRun(node, node.Steps, plan, new(node, plan.Report, stop)).RestoreStateAsync();
         await OrphansOf(assessment, plan).ForEachAsync(TopicChanges.ChangesAtOnce, topic => DetachAsync(topic, assessment));
@@ -90,50 +90,49 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
         Invariant.Check(state is { Role: StandbyRole.Verifying, Promotion.IsDecided: true });
         var assessment = await Assessment.TakeAsync(node, state, store);
         var plan = PromotionPlanner.Plan(node, assessment);
+        ExcludeDeferred(plan, assessment.Image);
         await RestoreComparison.RunAsync(node, node.Steps, plan);
         if (state is { IsKafka: true, Promotion.IsSwitchover: true } && assessment.Stored is { } stored)
             plan.AddDifferences(await FindLateWritesAsync(source, stored));
-        var next = node.EndOf(state);
-        next.Promotion!.Problems = Extend(next.Promotion.Problems, plan.Report.Differences);
+        var next = DeferredPromotion.TopicsIn(assessment.Image) is [] ? node.EndOf(state) : node.NextOf(state, state.Role);
+        next.Promotion!.IsCompared = next.Role == state.Role;
+        next.Promotion.Problems = Extend(next.Promotion.Problems, plan.Report.Differences);
         await node.ChangeAsync(state, next);
     }
 
-    /// <summary>Returns the offset gap of a topic. Only the nodes keep positions in queues, exchanges and system topics.</summary>
-    private int GapOf(string topic) => !node.Image.RoleOf(topic).HasClientPositions ? 0 : state.Promotion!.OffsetGap;
-
-    private IEnumerable<LogOffset> FinishOf(AssessedTopic topic, Assessment assessment) =>
-        from log in assessment.Logs.Require(topic.Image)
-        let saved = topic.Coverage == Coverage.Missing ? null : topic.Entry?.Partitions.ElementAtOrDefault(log.Partition)
-        select new LogOffset
-        {
-            TopicId = log.TopicId,
-            Partition = log.Partition,
-            Offset = (saved?.EndOffset ?? log.StartOffset) + GapOf(topic.Name),
-            // Without a saved state, an exchange starts over, unless the log is still this cluster's own.
-            StateOffset = saved?.StateOffset ?? (topic.Copy is null ? log.EndOffset : 0),
-        };
-
-    /// <summary>Returns the end offset of each log. Topics outside the guarantees keep everything, and so does a copy of Kafka.</summary>
-    private async Task<List<LogOffset>> FindEndsAsync(Assessment assessment)
+    /// <summary>Marks the topics that stay hidden, and returns the others.</summary>
+    private async Task<List<AssessedTopic>> DeferUnavailableAsync(Assessment assessment, bool mayDefer)
     {
-        var truncates = !state.IsKafka && node.Failpoints.TruncatesLaterCommits;
-        var topics = assessment.Topics.ToLookup(topic => truncates && topic.Coverage is Coverage.Current or Coverage.Later);
-        var ends = topics[true].SelectMany(topic => LeaderCalls.LogsOf(topic.Image, topic.Entry)).ToList();
-        await _leaders.AdvanceToCommitMarkersAsync(ends);
-        return [.. ends, .. topics[false].SelectMany(topic => LeaderCalls.LogsOf(topic.Image, _ => long.MaxValue))];
+        var isAvailable = assessment.Topics.Where(topic => !assessment.Image.IsDeferred(topic.Name)).ToLookup(assessment.IsAvailable);
+        if (isAvailable[false].FirstOrDefault() is { } first && !(mayDefer && node.Image.IsFinalizedAt(ReleaseLevel.V013)))
+            throw new RetryLaterException($"{first.Name} cannot be promoted, because {DeferredPromotion.Unavailable}");
+        var changes = new TopicChanges(node, state, assessment.Image);
+        await isAvailable[false]
+            .ForEachAsync(TopicChanges.ChangesAtOnce, topic => changes.SetAsync(topic.Name, StandbyKeys.Deferred, "true"));
+        return [.. isAvailable[true]];
     }
 
-    private void Describe(PromotionOutcome outcome, Assessment assessment, RestorePlan plan, List<LogOffset> ends)
+    /// <summary>Excludes the deferred topics and their queues from the comparison, which would report them as missing.</summary>
+    private static void ExcludeDeferred(RestorePlan plan, MetadataImage image)
+    {
+        var items = plan
+            .Topics.Where(topic => image.IsDeferred(topic.Name))
+            .Select(topic => topic.Item)
+            .Concat(plan.Queues.Where(queue => Selection.TopicsOf(queue.Saved).Any(image.IsDeferred)).Select(queue => queue.Item));
+        foreach (var item in items)
+            item.Problem = DeferredPromotion.Unavailable;
+    }
+
+    private void Describe(PromotionOutcome outcome, Assessment assessment, RestorePlan plan, List<AssessedTopic> available)
     {
         (outcome.IsDecided, outcome.PointTimeMs) = (true, assessment.Stored?.TimeMs ?? -1);
         outcome.TopicCount = assessment.Topics.Count(topic => !node.IsOfQueue(topic.Name));
         outcome.QueueCount = plan.Queues.Count(queue => queue.Saved.DelayTopic.Length == 0);
-        outcome.DiscardedOffsets = ends.Sum(end => Math.Max(0, assessment.Logs.Find(end)!.EndOffset - end.Offset));
-        var synced = assessment
-            .Topics.Where(topic => topic.Coverage != Coverage.Missing)
+        var synced = available
+            .Where(topic => topic.Coverage != Coverage.Missing)
             .SelectMany(topic => LeaderCalls.LogsOf(topic.Image, topic.Entry));
         outcome.KeptOffsets = synced.Sum(log => Math.Max(0, assessment.Logs.Find(log)!.EndOffset - log.Offset)) - outcome.DiscardedOffsets;
-        outcome.Problems = Extend(outcome.Problems, Explain(assessment.Problems));
+        outcome.Problems = Extend(outcome.Problems, Explain(assessment.Problems.Where(one => !node.Image.IsDeferred(one.Topic))));
         if (assessment.Stored is { } stored)
             outcome.Problems = Extend(outcome.Problems, new SetupChecks(node, state, stored).FindProblems());
         if (assessment.Stored is null || (state.WithUsers && !assessment.Stored.Sync.HasUsers))
@@ -143,7 +142,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
             );
         Note(
             "Open transactions were aborted in",
-            assessment.Topics.Where(topic =>
+            available.Where(topic =>
                 assessment.Logs.Require(topic.Image).Exists(log => log.IsCommitted && log.LastStableOffset < log.EndOffset)
             )
         );
@@ -169,7 +168,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
     private async Task<bool> ReplaceStateAsync(Assessment assessment, RestorePlan plan)
     {
         var (removes, formerGroups) = (node.Failpoints.RemovesStaleState, new List<string>());
-        await _leaders.AbortTransactionsAsync();
+        await new LeaderCalls(node, state).AbortTransactionsAsync();
         if (removes)
         {
             await new StaleTopology(node, state, plan, await Definitions.FindTopologyAsync(node)).RemoveAsync();
@@ -197,7 +196,7 @@ internal sealed class Promotion(StandbyContext node, StandbyState state, PointSt
             .ExceptBy(plan.Queues.SelectMany(queue => Selection.TopicsOf(queue.Saved)), topic => topic.Name, StringComparer.Ordinal);
 
     private static bool HasMessages(AssessedTopic topic, Assessment assessment) =>
-        topic.Status != CopyStatus.Deleted && assessment.Logs.Require(topic.Image).Exists(log => log.StartOffset < log.EndOffset);
+        topic.Status != CopyStatus.Deleted && assessment.Logs.Of(topic.Image)?.Exists(log => log.StartOffset < log.EndOffset) != false;
 
     private Task DetachAsync(AssessedTopic topic, Assessment assessment)
     {

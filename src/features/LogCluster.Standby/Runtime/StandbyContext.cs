@@ -15,6 +15,7 @@ internal sealed class StandbyContext : BackupContext
         Failpoints = host.Node.InjectedOr(StandbyFailpoints.None);
         PointsTopic = Services.TopicOf(SystemTopic.SyncPoints, Log.LogStandbyDelayed);
         ProcessId = NewId();
+        Throttle = new(() => State.BytesPerSecond, Time);
     }
 
     public StepSender Steps { get; }
@@ -23,6 +24,9 @@ internal sealed class StandbyContext : BackupContext
     public new StandbyFailpoints Failpoints { get; }
 
     public CoordinatorTopic PointsTopic { get; }
+
+    /// <summary>Limits the records and sync points that this broker receives from the source.</summary>
+    public Pacer Throttle { get; }
 
     /// <summary>Identifies this process as the owner of a standby epoch.</summary>
     public Uuid ProcessId { get; }

@@ -34,7 +34,10 @@ internal sealed class SourceClient : IDisposable
         config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));
         var security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
         (State, Bootstrap) = (state, [.. state.Source.Split(',').Concat(state.Brokers).Select(Parse).Distinct()]);
-        _clients = new(security.Over(node.Runtime.Network.WithReceiveBudget(node.Memory)), ClientId, node.Time);
+        _clients = new(security.Over(node.Runtime.Network.WithReceiveBudget(node.Memory)), ClientId, node.Time)
+        {
+            TimesOutOnSilence = true,
+        };
     }
 
     public StandbyState State { get; }

@@ -9,7 +9,12 @@ namespace LogCluster.Standby.Sources;
 /// </summary>
 internal sealed class SourceCluster(StandbyContext node, SourceClient client)
 {
+    private readonly PointDeltas _deltas = new();
+
     public SourceClient Client => client;
+
+    /// <summary>The size in which the last sync point has crossed the link; null if it was not compressed.</summary>
+    public int? DeltaBytes { get; private set; }
 
     private StandbyState State => client.State;
 
@@ -38,7 +43,9 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
             await client.DescribeAsync(topics: []);
             (request.ClusterId, request.WithUsers) = (State.SourceClusterId, State.WithUsers);
             (request.Include, request.Exclude) = (State.Include, State.Exclude);
-            point = await client.CallAsync(client.AnyBroker, RpcCalls.TakeSyncPoint, request);
+            (request.AcceptsDelta, request.DeltaBaseId) = (true, _deltas.BaseId);
+            var response = await client.CallAsync(client.AnyBroker, RpcCalls.TakeSyncPoint, request);
+            (point, DeltaBytes) = (_deltas.Expand(response), response.Delta.IsEmpty ? null : response.Delta.Length);
             // At other times, a fence of this generation comes from a clone of this cluster.
             if (point.FencedBy == State.Generation && State.Role != StandbyRole.Following)
                 point.FencedBy = Uuid.Zero;

@@ -73,6 +73,25 @@ internal sealed class LeaderCalls(StandbyContext node, StandbyState state)
             }
         });
 
+    /// <summary>Returns the brokers with a nearly full disk. It omits those that do not respond.</summary>
+    public async Task<HashSet<NodeId>> FindFullBrokersAsync()
+    {
+        var brokers = node.Cluster.LiveBrokers.ToList();
+        return [.. brokers.Zip(await brokers.Select(IsFullAsync).InOrderAsync()).Where(one => one.Second).Select(one => one.First)];
+
+        async Task<bool> IsFullAsync(NodeId broker)
+        {
+            try
+            {
+                return (await node.Steps.SendAsync(broker, RpcCalls.DescribeStandbyLogs, new())).IsShortOfSpace;
+            }
+            catch (Exception e) when (e.IsTransient())
+            {
+                return false;
+            }
+        }
+    }
+
     /// <summary>Advances each offset to the next commit marker, or to the log end offset.</summary>
     public Task AdvanceToCommitMarkersAsync(List<LogOffset> logs) => ForEachAsync(logs, LogsPerQuery, async (leader, request) =>
         {

@@ -34,6 +34,7 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
                 where partition is { CanAppend: true }
                 select Describe(partition, asked, request.WithEpochs),
             ],
+            IsShortOfSpace = request.Logs is [] && node.Partitions.Directories.Online.Any(directory => directory.IsShortOfSpace),
             HasProducers =
                 request.Logs is []
                 && (node.Services.Transactions.ProducerIds.HasAssigned || node.Partitions.All.Any(one => one.Log.CountProducers() > 0)),
@@ -53,8 +54,9 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
                 replica.SignalChange();
             }
 
-            if (replica is { IsLeader: true, Settings.Standby: StandbyMode.Copying } && log.StartOffset > replica.Log.LogStartOffset)
-                _ = replica.DeleteBelow(log.StartOffset, RemovalCause.Leader);
+            var startOffset = Math.Min(log.StartOffset, replica.HighWatermark.Current);
+            if (replica is { IsLeader: true, Settings.Standby: StandbyMode.Copying } && startOffset > replica.Log.LogStartOffset)
+                _ = replica.DeleteBelow(startOffset, RemovalCause.Leader);
         }
     }
 
@@ -86,7 +88,10 @@ internal sealed class LeaderSteps(StandbyContext node, LogCopier? copier)
     public Task FinishAsync(StandbyLogsRequest request) => request.Logs.ForEachAsync(int.MaxValue, log =>
         {
             var partition = RequireStopped(request, log);
-            if (node.State is not { Role: StandbyRole.Promoting } state || log.Offset - partition.Log.LogEndOffset > int.MaxValue)
+            if (
+                node.State is not { Role: StandbyRole.Promoting or StandbyRole.Verifying } state
+                || log.Offset - partition.Log.LogEndOffset > int.MaxValue
+            )
                 throw new PermanentFailureException("the log cannot be finished");
             var reservedId =
                 partition.TopicPartition.Topic == RegistryCall.Topic && !state.Promotion!.IsSwitchover

@@ -4,6 +4,7 @@ using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 using LogCluster.Standby.Runtime;
+using LogCluster.Standby.Sources;
 
 namespace LogCluster.Standby.Steps;
 
@@ -12,6 +13,13 @@ namespace LogCluster.Standby.Steps;
 /// </summary>
 internal sealed class SourceService(StandbyContext node)
 {
+    /// <summary>The number of standbys whose last sync point stays in memory, and for how long.</summary>
+    private const int BasesMax = 4;
+    private const int BaseMsMax = 300_000;
+
+    /// <summary>The last sync point of each standby, by its cluster id. It requires the turn.</summary>
+    private readonly Dictionary<string, PointDeltas> _bases = [with(StringComparer.Ordinal)];
+
     private readonly CommitPause _pause = new(node, node.Steps);
 
     /// <summary>Admits one snapshot at a time, because each is built outside the memory pools.</summary>
@@ -20,6 +28,64 @@ internal sealed class SourceService(StandbyContext node)
     public async Task<SyncPoint> TakeSyncPointAsync(TakeSyncPointRequest request, RpcContext context)
     {
         using var turn = await _turn.AcquireAsync();
+        var point = await TakeAsync(request, context);
+        return request.AcceptsDelta ? BaseOf(request.StandbyClusterId).Compress(point, node.NewId(), request.DeltaBaseId) : point;
+    }
+
+    /// <summary>
+    /// Reads, sets or lifts a standby's fence. An operator's fence already covers all topics, and only an operator lifts it.
+    /// </summary>
+    public async Task<StandbyState> FenceAsync(FenceSourceRequest request, RpcContext context)
+    {
+        var state = await RequirePrimaryAsync(request.ClusterId);
+        if (request.Epoch < 0)
+            return state;
+        if (request.Epoch != state.Epoch)
+            throw new RetryLaterException("the role has just changed");
+        var isOwn = state.Role == StandbyRole.None || state.Generation == request.Generation;
+        if (request.IsFenced && !isOwn && !state.Generation.IsZero)
+            throw new PermanentFailureException("an earlier promotion has set a fence; to replace it, run logctl standby fence there");
+        var next = node.NextOf(state, request.IsFenced || !isOwn ? StandbyRole.Fenced : StandbyRole.None);
+        if (request.IsFenced && isOwn)
+            (next.Generation, next.Include, next.Exclude) = (request.Generation, request.Include, request.Exclude);
+        await node.ChangeAsync(state, next);
+        if (next.Role != state.Role)
+            node.Services.Authorizer.Audit.Changed(
+                context.Sender.Caller,
+                context.Sender.Request,
+                request.IsFenced ? "fenced the cluster" : "unfenced the cluster"
+            );
+        return next;
+    }
+
+    private PointDeltas BaseOf(string standby)
+    {
+        if (_bases.TryGetValue(standby, out var known))
+            return known;
+        if (standby.Length == 0 || _bases.Count == BasesMax)
+            return new();
+        node.Spawn(() => ExpireAsync(standby));
+        return _bases[standby] = new();
+    }
+
+    /// <summary>Releases the last sync point of a standby once that has stopped.</summary>
+    private async Task ExpireAsync(string standby)
+    {
+        for (var seenId = Uuid.Zero; await node.PauseAsync(BaseMsMax); )
+        {
+            using var turn = await _turn.AcquireAsync();
+            if (_bases[standby].BaseId == seenId)
+            {
+                _bases.Remove(standby);
+                return;
+            }
+
+            seenId = _bases[standby].BaseId;
+        }
+    }
+
+    private async Task<SyncPoint> TakeAsync(TakeSyncPointRequest request, RpcContext context)
+    {
         var state = await RequirePrimaryAsync(request.ClusterId);
         // The former source follows this cluster now. A later promotion makes it the primary, which a stale fence would stop.
         if (state.AwaitsFence && request.StandbyClusterId == state.SourceClusterId)
@@ -74,32 +140,6 @@ internal sealed class SourceService(StandbyContext node)
             Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
             InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
         };
-    }
-
-    /// <summary>
-    /// Reads, sets or lifts a standby's fence. An operator's fence already covers all topics, and only an operator lifts it.
-    /// </summary>
-    public async Task<StandbyState> FenceAsync(FenceSourceRequest request, RpcContext context)
-    {
-        var state = await RequirePrimaryAsync(request.ClusterId);
-        if (request.Epoch < 0)
-            return state;
-        if (request.Epoch != state.Epoch)
-            throw new RetryLaterException("the role has just changed");
-        var isOwn = state.Role == StandbyRole.None || state.Generation == request.Generation;
-        if (request.IsFenced && !isOwn && !state.Generation.IsZero)
-            throw new PermanentFailureException("an earlier promotion has set a fence; to replace it, run logctl standby fence there");
-        var next = node.NextOf(state, request.IsFenced || !isOwn ? StandbyRole.Fenced : StandbyRole.None);
-        if (request.IsFenced && isOwn)
-            (next.Generation, next.Include, next.Exclude) = (request.Generation, request.Include, request.Exclude);
-        await node.ChangeAsync(state, next);
-        if (next.Role != state.Role)
-            node.Services.Authorizer.Audit.Changed(
-                context.Sender.Caller,
-                context.Sender.Request,
-                request.IsFenced ? "fenced the cluster" : "unfenced the cluster"
-            );
-        return next;
     }
 
     private async Task<StandbyState> RequirePrimaryAsync(string clusterId)

@@ -14,6 +14,9 @@ public sealed class CompactionMarks
     /// <summary>The log end offset at which the log stopped fetching to await its replacement; 0 without a refetch.</summary>
     private long _refetchOffset;
 
+    /// <summary>The mark in the file; null without a valid file.</summary>
+    private CompactionMark? _stored;
+
     internal CompactionMarks(LocalLog log, bool hasFile, long idBase)
     {
         (_log, _lastId) = (log, idBase);
@@ -21,8 +24,15 @@ public sealed class CompactionMarks
         var (mark, refetchOffset) = stored ?? (Create(log.View.LogEndOffset), 0);
         // If Kafka or 0.11.0 has continued the log, the replica may be in the ELR, where a shorter replacement would lose records.
         _refetchOffset = log.View.LogEndOffset > refetchOffset ? 0 : refetchOffset;
+        _stored = hasFile ? stored?.Mark : null;
         // Kafka or 0.11.0 may have compacted the log since the file was written.
-        log.SetMark(log.CompactedOffset > mark.EndOffset ? Create(log.CompactedOffset.Value) : mark);
+        if (
+            log.CompactedOffset is { } offset
+            && offset > mark.EndOffset
+            && (_stored is null || !CompactionMarkFile.Covers(log.Files.Disk, log.Files.Directory, offset))
+        )
+            mark = Create(offset);
+        log.SetMark(mark);
     }
 
     public CompactionMark Current => _log.View.Mark;
@@ -74,6 +84,15 @@ public sealed class CompactionMarks
         return mark;
     }
 
+    /// <summary>Persists that the mark accounts for a compaction up to this offset, so that a restart does not raise the mark.</summary>
+    internal void OnCompacted(long offset)
+    {
+        Invariant.Check(_log.Sync.IsHeldByCurrentThread);
+        if (_stored != Current)
+            Write(Current, _refetchOffset);
+        CompactionMarkFile.WriteCovered(_log.Files.Disk, _log.Files.Directory, offset);
+    }
+
     private CompactionMark Create(long endOffset) => new(endOffset, Interlocked.Increment(ref _lastId));
 
     /// <summary>Persists the mark and the refetch offset. A null argument leaves its value unchanged.</summary>
@@ -91,6 +110,9 @@ public sealed class CompactionMarks
         }
     }
 
-    private void Write(CompactionMark mark, long refetchOffset) =>
+    private void Write(CompactionMark mark, long refetchOffset)
+    {
         CompactionMarkFile.Write(_log.Files.Disk, _log.Files.Directory, mark, refetchOffset);
+        _stored = mark;
+    }
 }

@@ -49,8 +49,11 @@ internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
     {
         lock (log.Sync)
         {
-            if (truncations == log.Files.Unflushed.Truncations)
-                log.CompactedOffset = offset;
+            if (truncations != log.Files.Unflushed.Truncations)
+                return;
+            if (log.IsUsable && offset != log.CompactedOffset)
+                marks.OnCompacted(offset);
+            log.CompactedOffset = offset;
         }
     }
 

@@ -28,7 +28,13 @@ public static class StandbyTopics
         SystemTopic.HasPortableLog(topic) && BackupKeys.Selects(topic, include, exclude);
 
     /// <summary>Returns whether a topic name belongs to the source of this standby.</summary>
-    public static bool IsStandbyCopy(this MetadataImage image, string topic) => image.Standby.IsStandby() && image.Standby.Selects(topic);
+    public static bool IsStandbyCopy(this MetadataImage image, string topic) =>
+        (image.Standby.IsStandby() && image.Standby.Selects(topic)) || image.IsDeferred(topic);
+
+    /// <summary>Returns whether a promotion has left a topic hidden, because one of its partitions was unavailable.</summary>
+    public static bool IsDeferred(this MetadataImage image, string topic) =>
+        image.Standby.Role is StandbyRole.Promoting or StandbyRole.Verifying
+        && image.ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(StandbyKeys.Deferred);
 
     /// <summary>Returns whether a topic of this former primary rejects new records.</summary>
     public static bool IsFenced(this MetadataImage image, string topic) =>

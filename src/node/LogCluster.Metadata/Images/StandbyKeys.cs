@@ -15,7 +15,10 @@ public static class StandbyKeys
     /// <summary>The topic setting that names the source topic of a copy.</summary>
     public const string Copy = "standby.copy";
 
-    public static IReadOnlyList<string> All { get; } = [State, Config, Copy];
+    /// <summary>The topic setting that keeps an unavailable copy hidden after a promotion, from <c>logcluster.version</c> 4 on.</summary>
+    public const string Deferred = "standby.deferred";
+
+    public static IReadOnlyList<string> All { get; } = [State, Config, Copy, Deferred];
 
     /// <summary>Converts a message to the text of a setting.</summary>
     public static string Encode<T>(T message)

@@ -50,7 +50,8 @@ public sealed class StandbyClient(Cluster cluster)
 
     /// <summary>
     /// Waits until a switchover or failover has ended, across coordinator failovers. It also returns if a failed switchover cannot
-    /// unfence its source within the timeout. Cancellation stops only the wait.
+    /// unfence its source within the timeout, or if only deferred topics remain, which the report lists. Cancellation stops only the
+    /// wait.
     /// </summary>
     public async Task<StandbyReport> WaitForPromotionAsync(
         StandbyReport started,
@@ -61,6 +62,8 @@ public sealed class StandbyClient(Cluster cluster)
         var (report, runningAt) = (started, cluster.Time.GetTimestamp());
         while (report.State.Role is StandbyRole.Switching or StandbyRole.Promoting or StandbyRole.Verifying or StandbyRole.Cancelling)
         {
+            if (report is { State.Role: StandbyRole.Verifying, Topics: [_, ..] })
+                break;
             if (report.State.Role != StandbyRole.Cancelling)
                 runningAt = cluster.Time.GetTimestamp();
             else if (cluster.Time.GetElapsedTime(runningAt) > cluster.Timeout)

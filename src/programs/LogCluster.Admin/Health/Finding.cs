@@ -52,6 +52,7 @@ public abstract record Finding
                 or StandbyBehind
                 or StandbyNotReady
                 or SourceNotFenced
+                or TopicsDeferred
                 or QueueNameShadowed
                 or TopicShadowed
                 or SubscriberSlow
@@ -215,6 +216,9 @@ public abstract record Finding
     /// <summary>A failover would fail, or lose more than the lag limit allows.</summary>
     /// <param name="Problem">One or more sentences.</param>
     public sealed record StandbyNotReady(string Problem) : Finding;
+
+    /// <summary>A promotion has left these topics hidden, because they have unavailable partitions.</summary>
+    public sealed record TopicsDeferred(IReadOnlyList<string> Topics) : Finding;
 
     /// <summary>The former primary has not acknowledged the fence of a failover.</summary>
     public sealed record SourceNotFenced(string Source) : Finding;

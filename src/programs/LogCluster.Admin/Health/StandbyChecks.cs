@@ -20,6 +20,8 @@ public static class StandbyChecks
             report.State.Source,
             report.PointAgeMs < 0 ? null : report.PointAgeMs / 1000.0
         );
+        if (report is { State.Role: StandbyRole.Verifying, Topics: [_, ..] })
+            return (summary, [new Finding.TopicsDeferred(report.Topics.ConvertAll(topic => topic.Name))]);
         if (report.State.Role != StandbyRole.Following)
             return (summary, [new Finding.StandbyRejectsWrites(report.State.Role == StandbyRole.Fenced)]);
         var topics = report.Topics.Where(topic => topic.Problem.Length > 0).ToLookup(topic => topic.Status == CopyStatus.Blocked);

@@ -241,7 +241,7 @@ internal static class StandbyCommands
                     context,
                     report,
                     request.Execute ? "This cluster is no longer a standby."
-                        : report.Topics is [] ? null
+                        : report.State.Role is StandbyRole.None or StandbyRole.Verifying ? null
                         : "To keep these topics instead, use logctl standby failover."
                 );
             }

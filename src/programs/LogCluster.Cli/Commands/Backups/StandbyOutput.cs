@@ -2,6 +2,7 @@ using System.Diagnostics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
+using LogCluster.Wording;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
@@ -46,7 +47,7 @@ internal static class StandbyOutput
         }
 
         Say(context, RoleOf(report.State));
-        if (report.State is { Role: StandbyRole.None, Promotion: { IsDecided: true } last })
+        if (report.State is { Role: StandbyRole.None or StandbyRole.Verifying, Promotion: { IsDecided: true } last })
             ShowOutcome(context, last);
         if (report.State.Role != StandbyRole.Promoting && FenceOf(report.State) is { } fence)
             Say(context, fence);
@@ -111,7 +112,10 @@ internal static class StandbyOutput
                 context,
                 FenceOf(report.State) ?? "Unless a LogCluster source is fenced already, run there: logctl standby fence --execute"
             );
-        return outcome is { IsDecided: true, Problems: [] } ? ExitCode.Done : ExitCode.Failed;
+        var hasDeferred = report is { State.Role: StandbyRole.Verifying, Topics: [_, ..] };
+        if (hasDeferred)
+            Say(context, $"Problem: {FindingText.OfDeferred(report.Topics.ConvertAll(topic => topic.Name))}");
+        return outcome is { IsDecided: true, Problems: [] } && !hasDeferred ? ExitCode.Done : ExitCode.Failed;
     }
 
     /// <summary>Prints the sentences that are not null, and the notes of a report.</summary>
@@ -176,6 +180,8 @@ internal static class StandbyOutput
             StandbyRole.Cancelling =>
                 "A switchover has failed. The source may reject writes until this cluster reaches it, or until you run there: "
                     + "logctl standby unfence --execute",
+            _ when state.Promotion is { IsCompared: true } =>
+                "This cluster is promoted, except for the listed topics. Each is promoted when its replicas return.",
             _ => "This cluster is being promoted.",
         };
 }
