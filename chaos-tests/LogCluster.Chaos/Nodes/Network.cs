@@ -75,6 +75,15 @@ internal sealed class Network
             await ShellAsync($"{Within(receiver)} nft 'add rule ip {Rules} input ip saddr {{ {senders} }} {share}drop'");
     }
 
+    /// <summary>Limits what each of some places receives from others, by dropping the excess. All other traffic is unaffected.</summary>
+    public static async Task LimitAsync(IEnumerable<int> from, IEnumerable<int> to, int kilobytesPerSecond)
+    {
+        var senders = string.Join(", ", from.Select(AddressOf));
+        var excess = $"limit rate over {kilobytesPerSecond} kbytes/second burst 64 kbytes";
+        foreach (var receiver in to)
+            await ShellAsync($"{Within(receiver)} nft 'add rule ip {Rules} input ip saddr {{ {senders} }} {excess} drop'");
+    }
+
     /// <summary>Limits what a node can send. Packets wait in its queue for up to 400 ms, and are lost after that.</summary>
     public static Task SlowAsync(int node, int kilobitsPerSecond) =>
         ShellAsync($"{Within(node)} tc qdisc replace dev eth0 root tbf rate {kilobitsPerSecond}kbit burst 10kb latency 400ms");

@@ -8,9 +8,14 @@ internal class Standby : Scenario
     /// <summary>The phases of a switchover. The promotion has the most steps, and therefore the most crashes.</summary>
     private static readonly string[] Roles = ["Promoting", "Promoting", "Switching", "Promoting", "Verifying"];
 
-    public override string Summary => $"The clients move between two clusters in {2 * RoundTripCount} switchovers, each with killed nodes.";
+    public override string Summary =>
+        (Network.IsIsolated ? "A standby has a slow link, full disks, and an unavailable partition in a drill. " : "")
+        + $"The clients move between two clusters in {2 * RoundTripCount} switchovers, each with killed nodes.";
 
     public override string[] Settings => StandbyPair.Settings;
+
+    /// <summary>The disks of the cluster that begins as the standby.</summary>
+    public virtual DiskKind StandbyStorage => Network.IsIsolated ? DiskKind.Small : DiskKind.Host;
 
     protected virtual int RoundTripCount => 1;
 
@@ -28,6 +33,15 @@ internal class Standby : Scenario
             () => ProcessFaults.KillAll(pair.Standby, random),
             () => ProcessFaults.Kill(random.Any(pair.Primary.Nodes), random.Seconds(0, 2)),
         ]);
+        if (Network.IsIsolated)
+        {
+            yield return StandbyFaults.Follow(pair);
+            yield return StandbyFaults.SlowLink(pair, kilobytesPerSecond: 60, random.Seconds(8, 12));
+            if (StandbyStorage == DiskKind.Small)
+                yield return StandbyFaults.FillDisks(pair, random.Seconds(4, 8));
+            yield return StandbyFaults.DrillWithout(pair, random.Any(pair.Standby.Nodes));
+        }
+
         for (var count = 0; count < 2 * RoundTripCount; count++)
         {
             yield return StandbyFaults.Follow(pair);
@@ -40,5 +54,8 @@ internal class Standby : Scenario
 
 internal sealed class LongStandby : Standby
 {
+    /// <summary>The records of a long run do not fit on small disks.</summary>
+    public override DiskKind StandbyStorage => DiskKind.Host;
+
     protected override int RoundTripCount => 10;
 }

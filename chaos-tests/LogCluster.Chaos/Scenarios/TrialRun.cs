@@ -43,19 +43,18 @@ internal static class TrialRun
                 settings,
                 history
             );
-            await using var second =
-                scenario is Standby
-                    ? await Cluster.StartAsync(
-                        product,
-                        network,
-                        directory,
-                        DiskKind.Host,
-                        isSecured: false,
-                        settings,
-                        history,
-                        isSecond: true
-                    )
-                    : null;
+            await using var second = scenario is Standby standby
+                ? await Cluster.StartAsync(
+                    product,
+                    network,
+                    directory,
+                    standby.StandbyStorage,
+                    isSecured: false,
+                    settings,
+                    history,
+                    isSecond: true
+                )
+                : null;
             using var pair = second is null ? null : await StandbyPair.StartAsync(cluster, second, history);
             (cluster.Bucket, cluster.Pair) = (bucket, pair);
             try
