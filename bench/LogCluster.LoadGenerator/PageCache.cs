@@ -29,7 +29,10 @@ internal sealed partial class PageCache : IDisposable
     /// <summary>Occupies all free memory, so that brokers reuse these pages during a long measurement.</summary>
     public void Fill() => Occupy(Memory("MemTotal"));
 
-    /// <summary>Prepares a short measurement: flushes, and then uses and frees the pages that the kernel will allocate next.</summary>
+    /// <summary>
+    /// Prepares a short measurement: flushes, and then uses and frees the pages that the kernel will allocate next. A virtual machine then
+    /// returns these pages to its host, which can stall the disk for 200 ms every two seconds.
+    /// </summary>
     public static void Prefault()
     {
         Flush();

@@ -5,10 +5,12 @@ internal static class Rounds
 {
     /// <summary>Begins each round with the next broker. Returns the rounds of each broker, in the order of the brokers.</summary>
     /// <param name="measure">Gets the number of the round, from 1.</param>
+    /// <param name="prefaults">False for latencies; see <see cref="PageCache.Prefault"/>.</param>
     public static async Task<List<List<TFigures>>> AlternateAsync<TBroker, TFigures>(
         List<TBroker> brokers,
         int count,
-        Func<TBroker, int, Task<TFigures>> measure
+        Func<TBroker, int, Task<TFigures>> measure,
+        bool prefaults = true
     )
     {
         var rounds = brokers.ConvertAll(_ => new List<TFigures>());
@@ -16,7 +18,10 @@ internal static class Rounds
         {
             foreach (var index in Enumerable.Range(round, brokers.Count).Select(turn => turn % brokers.Count))
             {
-                PageCache.Prefault();
+                if (prefaults)
+                    PageCache.Prefault();
+                else
+                    PageCache.Flush();
                 rounds[index].Add(await measure(brokers[index], round + 1));
             }
         }

@@ -6,6 +6,9 @@ namespace LogCluster.LoadGenerator.Reports;
 internal sealed class Comparison<TBroker>(ReportOptions options, TBroker own, TBroker peer, TBroker? earlier, int peerWarmUpRounds)
     where TBroker : class
 {
+    /// <summary>Whether <see cref="PageCache.Prefault"/> precedes each round.</summary>
+    public bool Prefaults { get; init; } = true;
+
     /// <param name="run">Runs the workload on a broker for the given time.</param>
     public async Task<List<Row>> MeasureAsync<TFigures>(
         Func<TBroker, TimeSpan, Task<TFigures>> run,
@@ -19,7 +22,7 @@ internal sealed class Comparison<TBroker>(ReportOptions options, TBroker own, TB
         await run(peer, peerWarmUpRounds * options.RoundTime);
         foreach (var native in brokers.Where(broker => broker != peer))
             await run(native, options.RoundTime / 2);
-        var rounds = await Rounds.AlternateAsync(brokers, options.Rounds, (broker, _) => run(broker, options.RoundTime));
+        var rounds = await Rounds.AlternateAsync(brokers, options.Rounds, (broker, _) => run(broker, options.RoundTime), Prefaults);
         return
         [
             .. from metric in metrics

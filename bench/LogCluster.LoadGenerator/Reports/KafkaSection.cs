@@ -51,8 +51,9 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
         var comparison = new Comparison<MeasuredCluster>(options, own, kafka, earlier, ReportOptions.JvmWarmUpRounds);
 
         var workload = Workload.Find("1-topic-16-partitions-1kb");
+        var latencies = new Comparison<MeasuredCluster>(options, own, kafka, earlier, ReportOptions.JvmWarmUpRounds) { Prefaults = false };
         rows.AddRange(
-            await comparison.MeasureAsync(
+            await latencies.MeasureAsync(
                 (cluster, time) => WorkloadRun.MeasureAsync(cluster, workload, ++_runs, time),
                 ("50,000 records/s: median latency, ms", Target.Lower, figures => figures.EndToEnd.At(0.5)),
                 ("50,000 records/s: p99 latency, ms", Target.Lower, figures => figures.EndToEnd.At(0.99))
