@@ -1,6 +1,5 @@
 using System.Text;
 using LogCluster.Backup.Runtime;
-using LogCluster.Core.Buffers;
 using LogCluster.Node.Runtime;
 using static LogCluster.Protocol.RestorePoint;
 
@@ -76,15 +75,15 @@ internal sealed class BackupScrubber(BackupContext node)
     {
         if (!Running.IsCompleted || !IsEnabled)
             return;
-        var nowMs = node.MonotonicMs;
-        var isSliceDue = _slice is not { } last || nowMs - last.StartMs >= SliceMs;
+        var monotonicMs = node.MonotonicMs;
+        var isSliceDue = _slice is not { } last || monotonicMs - last.StartMs >= SliceMs;
         var mustPause = _slice is null || _problem.Length > 0 || _unread.Count > 0;
-        var isDue = mustPause ? nowMs - _runStartMs >= Math.Min(SliceMs, PauseMs) : isSliceDue;
+        var isDue = mustPause ? monotonicMs - _runStartMs >= Math.Min(SliceMs, PauseMs) : isSliceDue;
         if (!isDue)
             return;
         if (_repository != epoch.Address + epoch.Archive.Id)
             _unread.Clear();
-        (_repository, _runStartMs) = (epoch.Address + epoch.Archive.Id, nowMs);
+        (_repository, _runStartMs) = (epoch.Address + epoch.Archive.Id, monotonicMs);
         Running = node.Runtime.Loops.RunAsync("backup scrubbing", () => RunAsync(epoch, retention, isSliceDue));
     }
 
