@@ -5,6 +5,8 @@ using LogCluster.Backup.Steps;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Rpc;
+using LogCluster.Rules;
+using LogCluster.Storage.Objects;
 
 namespace LogCluster.Backup;
 
@@ -138,6 +140,9 @@ internal sealed class BackupService
         if (_node.Image.FindKafkaBroker() is { } obstacle)
             throw new PermanentFailureException(obstacle);
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
+        // Release 0.12.0 rejects this option, so its brokers could not upload, and a rollback would stop the backup.
+        if (BucketAddress.Parse(address, "").S3 is { UsesPathStyle: not null } && _node.Image.FindObstacle(ReleaseLevel.V013) is { } reason)
+            throw new PermanentFailureException($"the option addressing is unavailable, because {reason}");
         try
         {
             var backups = await repository.ListAsync("");

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -7,13 +8,14 @@ using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.S3;
 
 /// <summary>
 /// An object store backed by an S3 bucket. Large objects use multipart uploads, and the store verifies each part's MD5. If the address has
-/// no credentials, they come from the <see cref="CredentialChain"/>. Thread-safe.
+/// no credentials, they come from the <see cref="CredentialChain"/>. A throttled request is retried with a backoff. Thread-safe.
 /// </summary>
 public sealed class S3Store(S3Address location) : IObjectStore
 {
@@ -25,6 +27,11 @@ public sealed class S3Store(S3Address location) : IObjectStore
 
     /// <summary>How long a response may be silent before the request is retried. S3 normally responds within 200 ms.</summary>
     private static readonly TimeSpan FirstByteTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>How long a throttled request is retried. It ends before the callers' timeouts, so that the error names the cause.</summary>
+    private static readonly TimeSpan ThrottlingTimeout = TimeSpan.FromSeconds(20);
+
+    private static readonly Backoff ThrottlingBackoff = Backoff.FromMs(200, 2_000);
 
     private readonly Lock _lock = new();
     private readonly Lazy<CredentialChain> _credentials = new(() => new(location));
@@ -38,16 +45,19 @@ public sealed class S3Store(S3Address location) : IObjectStore
                 if (lengthBytes > PartBytes)
                     return await PutInPartsAsync(client, key, lengthBytes, content, buffer, cancellation);
                 await content(buffer.Memory);
-                var request = new PutObjectRequest
-                {
-                    BucketName = location.Bucket,
-                    Key = key,
-                    InputStream = StreamOf(buffer.Memory),
-                    MD5Digest = DigestOf(buffer.Span),
-                    UseChunkEncoding = false,
-                    DisablePayloadSigning = IsEncrypted,
-                };
-                return (AmazonWebServiceResponse)await client.PutObjectAsync(request, cancellation);
+                return (AmazonWebServiceResponse)
+                    await RetryThrottledAsync(() => client.PutObjectAsync(NewRequest(), cancellation), cancellation);
+
+                PutObjectRequest NewRequest() =>
+                    new()
+                    {
+                        BucketName = location.Bucket,
+                        Key = key,
+                        InputStream = StreamOf(buffer.Memory),
+                        MD5Digest = DigestOf(buffer.Span),
+                        UseChunkEncoding = false,
+                        DisablePayloadSigning = IsEncrypted(client),
+                    };
             },
             cancellation
         );
@@ -62,25 +72,15 @@ public sealed class S3Store(S3Address location) : IObjectStore
         CancellationToken cancellation
     )
     {
-        var upload = await client.InitiateMultipartUploadAsync(location.Bucket, key, cancellation);
+        var upload = await RetryThrottledAsync(() => client.InitiateMultipartUploadAsync(location.Bucket, key, cancellation), cancellation);
         var parts = new List<PartETag>();
         for (var position = 0L; position < lengthBytes; position += PartBytes)
         {
             var part = buffer.Memory[..(int)Math.Min(PartBytes, lengthBytes - position)];
             await content(part);
             await _credentials.Value.RefreshAsync(cancellation);
-            var request = new UploadPartRequest
-            {
-                BucketName = location.Bucket,
-                Key = key,
-                UploadId = upload.UploadId,
-                PartNumber = parts.Count + 1,
-                InputStream = StreamOf(part),
-                MD5Digest = DigestOf(part.Span),
-                UseChunkEncoding = false,
-                DisablePayloadSigning = IsEncrypted,
-            };
-            parts.Add(new(parts.Count + 1, (await client.UploadPartAsync(request, cancellation)).ETag));
+            var uploaded = await RetryThrottledAsync(() => client.UploadPartAsync(RequestFor(part), cancellation), cancellation);
+            parts.Add(new(parts.Count + 1, uploaded.ETag));
         }
 
         var completion = new CompleteMultipartUploadRequest
@@ -90,7 +90,20 @@ public sealed class S3Store(S3Address location) : IObjectStore
             UploadId = upload.UploadId,
             PartETags = parts,
         };
-        return await client.CompleteMultipartUploadAsync(completion, cancellation);
+        return await RetryThrottledAsync(() => client.CompleteMultipartUploadAsync(completion, cancellation), cancellation);
+
+        UploadPartRequest RequestFor(Memory<byte> part) =>
+            new()
+            {
+                BucketName = location.Bucket,
+                Key = key,
+                UploadId = upload.UploadId,
+                PartNumber = parts.Count + 1,
+                InputStream = StreamOf(part),
+                MD5Digest = DigestOf(part.Span),
+                UseChunkEncoding = false,
+                DisablePayloadSigning = IsEncrypted(client),
+            };
     }
 
     public Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation) =>
@@ -191,7 +204,8 @@ public sealed class S3Store(S3Address location) : IObjectStore
     /// <summary>
     /// Whether the endpoint uses TLS. TLS and the MD5 digest then protect the payload, so payload signing is skipped to save time.
     /// </summary>
-    private bool IsEncrypted => location.Endpoint is null or { Scheme: "https" };
+    private static bool IsEncrypted(AmazonS3Client client) =>
+        client.Config.ServiceURL?.StartsWith("https:", StringComparison.OrdinalIgnoreCase) != false;
 
     private static bool IsArchived(S3Object listed) =>
         listed.StorageClass == S3StorageClass.Glacier || listed.StorageClass == S3StorageClass.DeepArchive;
@@ -207,28 +221,52 @@ public sealed class S3Store(S3Address location) : IObjectStore
 
     /// <summary>Runs an idempotent request, and retries it on another connection if the response does not start or stalls.</summary>
     /// <param name="call">Receives the client, a callback that restarts the timeout, and the token of the attempt.</param>
-    private Task<T> RetrySilentAsync<T>(Func<AmazonS3Client, Action, CancellationToken, Task<T>> call, CancellationToken cancellation) =>
-        CallAsync(
-            async client =>
-            {
-                for (var count = 0; count < TimedAttempts; count++)
-                {
-                    using var attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-                    attempt.CancelAfter(FirstByteTimeout);
-                    try
-                    {
-                        return await call(client, () => attempt.CancelAfter(FirstByteTimeout), attempt.Token);
-                    }
-                    catch (Exception) when (attempt.IsCancellationRequested)
-                    {
-                        cancellation.ThrowIfCancellationRequested();
-                    }
-                }
+    private Task<T> RetrySilentAsync<T>(Func<AmazonS3Client, Action, CancellationToken, Task<T>> call, CancellationToken cancellation)
+    {
+        return CallAsync(client => RetryThrottledAsync(() => AttemptAsync(client), cancellation), cancellation);
 
-                return await call(client, () => { }, cancellation);
-            },
-            cancellation
-        );
+        async Task<T> AttemptAsync(AmazonS3Client client)
+        {
+            for (var count = 0; count < TimedAttempts; count++)
+            {
+                using var attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                attempt.CancelAfter(FirstByteTimeout);
+                try
+                {
+                    return await call(client, () => attempt.CancelAfter(FirstByteTimeout), attempt.Token);
+                }
+                catch (Exception) when (attempt.IsCancellationRequested)
+                {
+                    cancellation.ThrowIfCancellationRequested();
+                }
+            }
+
+            return await call(client, () => { }, cancellation);
+        }
+    }
+
+    /// <summary>
+    /// Retries a request that the store rejects with SlowDown or a similar error. The SDK's own retries are kept few, because they also
+    /// delay the report of a wrong endpoint.
+    /// </summary>
+    private static async Task<T> RetryThrottledAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
+    {
+        var startedAt = Stopwatch.GetTimestamp();
+        for (var pause = ThrottlingBackoff.First; ; pause = ThrottlingBackoff.Next(pause))
+        {
+            try
+            {
+                return await call();
+            }
+            catch (AmazonServiceException e)
+                when (e.StatusCode is HttpStatusCode.ServiceUnavailable or HttpStatusCode.TooManyRequests
+                    && Stopwatch.GetElapsedTime(startedAt) < ThrottlingTimeout
+                )
+            {
+                await Task.Delay(pause, cancellation);
+            }
+        }
+    }
 
     private async Task<T> CallAsync<T>(Func<AmazonS3Client, Task<T>> call, CancellationToken cancellation)
     {
@@ -246,6 +284,10 @@ public sealed class S3Store(S3Address location) : IObjectStore
         catch (AmazonS3Exception e) when (e.ErrorCode == "InvalidObjectState")
         {
             throw new ArchivedObjectException($"{location} responded with {e.ErrorCode}, because a lifecycle rule archived the object", e);
+        }
+        catch (AmazonS3Exception e) when (e.ErrorCode is "PathStyleDomainForbidden" or "SecondLevelDomainForbidden")
+        {
+            throw new IOException($"{location} rejects path-style requests ({e.ErrorCode}); add addressing=virtual to its address", e);
         }
         catch (AmazonServiceException e) when (e.ErrorCode is { Length: > 0 })
         {
@@ -272,15 +314,26 @@ public sealed class S3Store(S3Address location) : IObjectStore
             // The SDK's own checksums break several other stores.
             var config = new AmazonS3Config
             {
-                ForcePathStyle = location.UsesPathStyle,
                 RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
                 ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
                 MaxErrorRetry = 2,
             };
-            if (location.Endpoint is { } endpoint)
-                (config.ServiceURL, config.AuthenticationRegion) = (endpoint.AbsoluteUri, location.Region ?? "us-east-1");
+
+            // The SDK reads its default from AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL and the profile.
+            var endpoint = location.Endpoint?.AbsoluteUri ?? config.ServiceURL;
+            config.ForcePathStyle = location.UsesPathStyle ?? endpoint is not null;
+            if (endpoint is not null)
+            {
+                config.ServiceURL = endpoint;
+                config.AuthenticationRegion = location.Region
+                    ?? FallbackRegionFactory.GetRegionEndpoint(includeInstanceMetadata: false)?.SystemName
+                    ?? "us-east-1";
+            }
             else if (location.Region is { } region)
+            {
                 config.RegionEndpoint = RegionEndpoint.GetBySystemName(region);
+            }
+
             return _client = new(_credentials.Value, config);
         }
     }

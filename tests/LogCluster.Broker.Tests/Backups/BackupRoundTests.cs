@@ -4,6 +4,7 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
@@ -12,6 +13,22 @@ namespace LogCluster.Broker.Tests.Backups;
 
 public sealed class BackupRoundTests
 {
+    [Fact]
+    public void An_addressing_option_requires_a_finalized_upgrade()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(() => cluster.BackUpAsync());
+        cluster.Stop(1);
+        StoppedMetadataLog.Append(cluster.Machine(1), MetadataLogs.OwnLevel(3));
+        cluster.Start(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.BackUpAsync();
+            var response = await connection.TryAsync(RpcCalls.StartBackup, new() { Address = $"{Address}?addressing=virtual" });
+            Assert.Contains("the upgrade is not finalized", response.ErrorMessage, StringComparison.Ordinal);
+        });
+    }
+
     [Fact]
     public void An_idle_cluster_stays_within_its_lag_with_one_object_for_each_round()
     {

@@ -20,7 +20,7 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
         // A secret key may contain a slash, and would then be parsed as part of the prefix.
         if (text.Contains('@', StringComparison.Ordinal))
             throw new FormatException($"{name} must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
-        var (endpoint, region) = ((Uri?)null, (string?)null);
+        var (endpoint, region, usesPathStyle) = ((Uri?)null, (string?)null, (bool?)null);
         foreach (var option in url.Query.TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries))
         {
             switch (option.Split('=', 2))
@@ -31,13 +31,16 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
                 case ["region", var value]:
                     region = value;
                     break;
+                case ["addressing", "path" or "virtual"] and [_, var value]:
+                    usesPathStyle = value == "path";
+                    break;
                 default:
-                    throw new FormatException($"{name} accepts only the options endpoint and region.");
+                    throw new FormatException($"{name} accepts only the options endpoint, region, and addressing=virtual or path.");
             }
         }
 
         var prefix = Uri.UnescapeDataString(url.AbsolutePath).Trim('/');
-        return new(new(url.Host, endpoint, region, UsesPathStyle: endpoint is not null), Directory: null, prefix is "" ? "" : prefix + '/');
+        return new(new(url.Host, endpoint, region, usesPathStyle), Directory: null, prefix is "" ? "" : prefix + '/');
     }
 
     /// <summary>Parses an object store's HTTP or HTTPS endpoint. Throws <see cref="FormatException"/>.</summary>

@@ -40,8 +40,9 @@ public sealed class ArchivedObjectException(string message, Exception? cause = n
 /// <summary>
 /// The address of a bucket in S3 or an S3-compatible store. Null values come from the standard AWS configuration sources.
 /// </summary>
-/// <param name="Endpoint">The URL of an S3-compatible store; null for Amazon S3.</param>
-public sealed record S3Address(string Bucket, Uri? Endpoint, string? Region, bool UsesPathStyle)
+/// <param name="Endpoint">The URL of an S3-compatible store.</param>
+/// <param name="UsesPathStyle">False names the bucket in the host name. Null selects path style for a custom endpoint.</param>
+public sealed record S3Address(string Bucket, Uri? Endpoint, string? Region, bool? UsesPathStyle)
 {
     public string? AccessKeyId { get; init; }
 
