@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
@@ -93,6 +94,10 @@ public sealed class BrokerClient : IDisposable
         CancellationToken abandoned = default
     )
     {
+        if (dialer.Login?.PrepareAsync() is { } preparation)
+            await preparation
+                .WaitAsync(abandoned)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         using var deadline = new CancellationTokenSource(timeout, time);
         using var end = abandoned.Register(deadline.Cancel);
         try
@@ -226,7 +231,11 @@ public sealed class BrokerClient : IDisposable
         if (pending is not null && _sent - _received.Current >= InFlightMax)
             await _received.WaitForAsync(_sent - InFlightMax + 1, Timeout.InfiniteTimeSpan);
         if (_session is { } session && _time.GetElapsedTime(session.StartedAt) >= session.RenewAfter)
+        {
+            await session.Login.PrepareAsync();
             await LogInAsync(session.Login, timeout);
+        }
+
         await WriteAsync(key, request, version, pending, clientId);
     }
 
@@ -368,7 +377,7 @@ public sealed class BrokerClient : IDisposable
         {
             var reader = new WireReader(frame.Memory);
             var correlationId = ResponseHeader.Read(ref reader, key, version).CorrelationId;
-            var body = correlationId == CorrelationId ? TResponse.Read(ref reader, version) : default;
+            var body = correlationId == CorrelationId ? TResponse.Read(ref reader, BodyVersionAt(reader)) : default;
             if (!reader.Failed && correlationId == CorrelationId)
             {
                 if (!_response.TrySetResult(new BrokerResponse<TResponse>(body!, frame)))
@@ -385,6 +394,10 @@ public sealed class BrokerClient : IDisposable
             Fail(fault);
             return fault;
         }
+
+        /// <summary>A broker that rejects the version of an ApiVersions request responds in version 0 (KIP-511).</summary>
+        private short BodyVersionAt(WireReader body) =>
+            key == ApiKey.ApiVersions && (ErrorCode)body.ReadInt16() == ErrorCode.UnsupportedVersion ? (short)0 : version;
 
         public override void Fail(IOException reason) => _response.TrySetException(new IOException(reason.Message, reason));
     }

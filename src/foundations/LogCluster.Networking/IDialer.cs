@@ -34,6 +34,12 @@ public interface IDialer
 public interface ILogin
 {
     /// <summary>
+    /// Obtains credentials from a third party before each authentication, outside the connection timeout. It never throws;
+    /// <see cref="RunAsync"/> reports a failure.
+    /// </summary>
+    Task PrepareAsync();
+
+    /// <summary>
     /// Authenticates the connection, and returns the session lifetime; null for no limit (KIP-368). Throws <see cref="IOException"/>.
     /// </summary>
     Task<TimeSpan?> RunAsync(ILoginCalls connection);

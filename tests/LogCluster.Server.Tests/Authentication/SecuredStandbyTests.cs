@@ -33,7 +33,14 @@ public sealed class SecuredStandbyTests(SecuredNode source) : IClassFixture<Secu
         await RunAsync(0, "", "config", "describe", "broker", "--all");
         await RunAsync(0, "the sync point is", "health", "--disk-full", "100");
 
-        await StartAsync(source.Ssl, ["security.protocol=SSL", source.Authority.Trust, source.AliceStore], exitCode: 0, "Following");
+        // A CA bundle exceeds both a protocol string and the setting that stores the properties.
+        var roots = Enumerable.Range(0, 400).Select(number => source.Authority.Issue($"CN=other {number}", isAuthority: true));
+        var bundle = source.Authority.Write(
+            "bundle.crt",
+            [.. roots.Append(source.Authority.Root).Select(root => root.ExportCertificatePem())]
+        );
+        string[] mutual = ["security.protocol=SSL", $"ssl.truststore.location={bundle}", source.AliceStore];
+        await StartAsync(source.Ssl, mutual, exitCode: 0, "trusts only root");
         await RunAsync(0, "following", "standby", "status", "--wait", "1m");
         await RunAsync(0, "Promoted 1 topic", "standby", "switchover", "--execute");
         await RunAsync(0, "first", "consume", "orders", "--from", "earliest", "--count", "1");

@@ -1,5 +1,6 @@
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
+using LogCluster.Security;
 using LogCluster.Standby.Following;
 using LogCluster.Standby.Promoting;
 using LogCluster.Standby.Runtime;
@@ -51,6 +52,7 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
         var point = new IndexedPoint(await source.TakePointAsync(new(), previous: null));
         await source.RequireAccessAsync(request.Force ? [] : point.Topics);
         Next.Brokers = client.Advertised;
+        FitConfig(client.Security);
         var adopted = node.SelectedBy(Next).FindAll(topic => !node.Image.IsStandbyCopy(topic.Name));
         CheckTopics(point, adopted);
         await CheckDirectionAsync(source, point, adopted);
@@ -108,10 +110,24 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
             (Next.Generation, Next.Promotion) = (node.NewId(), null);
         if (VersionPrefix.Encode(Next).Length > OptionsBytesMax)
             throw new PermanentFailureException($"the addresses and patterns exceed {OptionsBytesMax} bytes; use wildcards");
-        if (_config is not null && StandbyKeys.Encode(_config).Length > short.MaxValue)
-            throw new PermanentFailureException(
-                "the client properties exceed 24 KB; use a trust store with only the source's CA, or none for a public CA"
-            );
+    }
+
+    /// <summary>Reduces a CA bundle to the source's authorities if the client properties do not fit into their setting.</summary>
+    private void FitConfig(ClientSecurity security)
+    {
+        if (_config is null || Fits())
+            return;
+        var properties = _config.Properties.ConvertAll(one => (Key: one.Name, one.Value));
+        var authorities = PortableSecurity.ReduceTrustStore(properties, security);
+        _config.Properties = properties.ConvertAll(one => new SourceConfig.SourceProperty { Name = one.Key, Value = one.Value });
+        if (!Fits())
+            throw new PermanentFailureException("the client properties exceed 24 KB; shorten the certificate chain or the JAAS options");
+        _report.Notes.Add(
+            $"The trust store is too large to store, so the standby trusts only {Excerpt.OfNames(authorities)} and other roots of the same "
+                + "organization. If the source moves to another CA, repeat this command."
+        );
+
+        bool Fits() => StandbyKeys.Encode(_config).Length <= short.MaxValue;
     }
 
     private async Task IdentifyAsync(SourceCluster source)

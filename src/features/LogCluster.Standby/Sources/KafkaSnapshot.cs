@@ -1,6 +1,6 @@
+using System.Globalization;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Networking;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.InSync;
 using LogCluster.Standby.Runtime;
@@ -14,8 +14,14 @@ namespace LogCluster.Standby.Sources;
 internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
 {
     private const int NamesPerRequest = 500;
+    private const string SegmentBytesKey = "segment.bytes";
+
+    /// <summary>The smallest segment size of LogCluster and Kafka 4. Earlier releases accept 14 bytes.</summary>
+    private const int SegmentBytesMin = 1 << 20;
 
     private readonly SyncPoint _point = new();
+    private readonly HiddenTopics _hidden = new(node, source);
+    private readonly List<string> _withSmallSegments = [];
     private readonly List<IMetadataRecord> _records = [];
     private readonly SortedSet<string> _unknownKeys = new(StringComparer.Ordinal);
 
@@ -26,11 +32,11 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
 
     public async Task<SyncPoint> TakeAsync(SyncPoint? previous)
     {
-        await RequireListingAsync();
+        await _hidden.RequireListingAsync();
         // A group is not listed while its coordinator is offline, so the known groups are requested too.
         var known = previous?.Point.Positions.Select(position => position.Group) ?? [];
         foreach (var groups in (await ListGroupsAsync()).Union(known, StringComparer.Ordinal).Chunk(NamesPerRequest))
-            await ReadCommittedOffsetsAsync(groups);
+            (await source.FetchOffsetsAsync(groups)).FindAll(group => group.ErrorCode != ErrorCode.GroupIdNotFound).ForEach(Add);
         await ReadTopicsAsync();
         foreach (var topics in Topics.Where(topic => topic.Problem.Length == 0).Chunk(NamesPerRequest))
             await ReadSettingsAsync(topics);
@@ -38,6 +44,8 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
             await ReadAclsAsync();
         if (_unknownKeys.Count > 0)
             _point.Notes.Add($"These topic settings do not exist in LogCluster, and are not copied: {Excerpt.OfNames(_unknownKeys)}.");
+        if (_withSmallSegments.Count > 0)
+            _point.Notes.Add($"LogCluster raises {SegmentBytesKey} to its minimum of 1 MiB for {Excerpt.OfNames(_withSmallSegments)}.");
         _point.Point.Metadata = SavedMetadata.Encode(_records);
         return _point;
     }
@@ -57,7 +65,7 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
         var ends = await source.FindOffsetsAsync(partitions.ConvertAll(partition => (partition, OffsetQuery.Latest)));
         var ranges = partitions.Zip(starts, ends).OrderBy(one => one.First.Id.Partition).ToLookup(one => one.First.Id.TopicId);
         Topics.AddRange(metadata.Topics.Select(topic => Describe(topic, [.. ranges[topic.TopicId]])));
-        await AddDeniedTopicsAsync();
+        Topics.AddRange(await _hidden.FindAsync(Topics.Select(topic => topic.Name)));
         return Topics;
     }
 
@@ -82,42 +90,6 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
                 EndOffset = one.End.Offset,
             }),
         };
-
-    /// <summary>Adds the copied topics that Kafka hides from the source user, so that they do not count as deleted.</summary>
-    private async Task AddDeniedTopicsAsync()
-    {
-        var copied = node.SelectedBy(source.State).Select(topic => topic.Name);
-        if (copied.Except(Topics.Select(topic => topic.Name), StringComparer.Ordinal).ToList() is not [_, ..] unlisted)
-            return;
-        foreach (var topic in (await source.DescribeAsync(unlisted)).Topics)
-        {
-            if (topic.ErrorCode != ErrorCode.UnknownTopicOrPartition && TopicCopy.Of(topic.Name!, node.Image) is { } copy)
-                Topics.Add(
-                    new()
-                    {
-                        Name = topic.Name!,
-                        Id = copy.SourceId,
-                        Problem = SourceClient.Explain(topic.ErrorCode, "DESCRIBE on the topic"),
-                    }
-                );
-        }
-    }
-
-    /// <summary>
-    /// Kafka lists only the topics that a user may describe. An unused name that matches a wildcard shows whether those are all.
-    /// </summary>
-    private async Task RequireListingAsync()
-    {
-        var probes = source
-            .State.Include.DefaultIfEmpty("*")
-            .Where(pattern => pattern.Contains('*', StringComparison.Ordinal))
-            .Select(pattern => pattern.Replace("*", "logcluster-probe", StringComparison.Ordinal).Replace('?', 'x'));
-        if ((await source.DescribeAsync([.. probes])).Topics.Exists(topic => topic.ErrorCode == ErrorCode.TopicAuthorizationFailed))
-            throw new PermanentFailureException(
-                "the source user may describe only some topics, so others could be omitted; "
-                    + "grant DESCRIBE, or name its topics with --include"
-            );
-    }
 
     private async Task<List<string>> ListGroupsAsync()
     {
@@ -145,19 +117,6 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
                 $"Kafka does not export the state of these share groups, so it is not copied: {Excerpt.OfNames([.. names[true]])}."
             );
         return [.. names[false]];
-    }
-
-    private async Task ReadCommittedOffsetsAsync(string[] groups)
-    {
-        var found = await source.CallAsync(source.AnyBroker, new FindCoordinatorRequest { CoordinatorKeys = [.. groups] }, version: 4);
-        found.Coordinators.ForEach(one => SourceClient.Check(one.ErrorCode, $"DESCRIBE on the group {one.Key}"));
-        foreach (var coordinated in found.Coordinators.GroupBy(one => new PeerAddress(one.Host, one.Port), one => one.Key))
-        {
-            // Offsets in open transactions are omitted. A consumer then repeats that work.
-            var asked = coordinated.Select(id => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = id, Topics = null });
-            var response = await source.CallAsync(coordinated.Key, new OffsetFetchRequest { Groups = [.. asked] }, version: 8);
-            response.Groups.FindAll(group => group.ErrorCode != ErrorCode.GroupIdNotFound).ForEach(Add);
-        }
     }
 
     private void Add(OffsetFetchResponse.OffsetFetchResponseGroup group)
@@ -207,6 +166,12 @@ internal sealed class KafkaSnapshot(StandbyContext node, SourceClient source)
 
     private void Add(SavedTopic topic, string key, string value, ConfigSource origin)
     {
+        if (key == SegmentBytesKey && int.TryParse(value, CultureInfo.InvariantCulture, out var bytes) && bytes < SegmentBytesMin)
+        {
+            value = $"{SegmentBytesMin}";
+            _withSmallSegments.Add(topic.Name);
+        }
+
         if (origin == ConfigSource.DynamicTopic && ConfigTable.Find(ConfigScope.Topic, key) is null)
             _unknownKeys.Add(key);
         else if (origin == ConfigSource.DynamicTopic)

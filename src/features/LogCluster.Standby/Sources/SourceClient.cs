@@ -12,7 +12,7 @@ namespace LogCluster.Standby.Sources;
 /// </summary>
 internal sealed class SourceClient : IDisposable
 {
-    /// <summary>All request versions in this project are those of Kafka 3.1, which added topic ids to Fetch (KIP-516).</summary>
+    /// <summary>The version of Kafka 3.1, which added topic ids (KIP-516). <see cref="SourceVersions"/> negotiates other APIs.</summary>
     public const short FetchVersion = 13;
 
     private const short MetadataVersion = 12;
@@ -24,6 +24,9 @@ internal sealed class SourceClient : IDisposable
 
     private readonly PeerClients<(bool IsForFetches, string Host, int Port)> _clients;
     private readonly ConcurrentDictionary<int, PeerAddress> _brokers = new();
+
+    /// <summary>The API versions of each broker. A failed request drops them, because the broker may return with other software.</summary>
+    private readonly ConcurrentDictionary<PeerAddress, ApiVersionsResponse> _versions = new();
     private volatile int _rotation;
 
     /// <summary>
@@ -32,15 +35,17 @@ internal sealed class SourceClient : IDisposable
     public SourceClient(StandbyContext node, StandbyState state, SourceConfig? config = null)
     {
         config ??= StandbyKeys.Decode<SourceConfig>(node.Image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StandbyKeys.Config));
-        var security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
+        Security = PortableSecurity.Import(config.Properties.ConvertAll(one => (one.Name, one.Value)), node.Time);
         (State, Bootstrap) = (state, [.. state.Source.Split(',').Concat(state.Brokers).Select(Parse).Distinct()]);
-        _clients = new(security.Over(node.Runtime.Network.WithReceiveBudget(node.Memory)), ClientId, node.Time)
+        _clients = new(Security.Over(node.Runtime.Network.WithReceiveBudget(node.Memory)), ClientId, node.Time)
         {
             TimesOutOnSilence = true,
         };
     }
 
     public StandbyState State { get; }
+
+    public ClientSecurity Security { get; }
 
     public IReadOnlyList<PeerAddress> Bootstrap { get; }
 
@@ -117,7 +122,17 @@ internal sealed class SourceClient : IDisposable
         return response;
     }
 
+    /// <summary>Returns the API versions of a broker, and requests them on first use.</summary>
+    public async Task<ApiVersionsResponse> VersionsOfAsync(PeerAddress broker)
+    {
+        if (_versions.TryGetValue(broker, out var known))
+            return known;
+        using var response = await ClientOf(broker).SendAsync(broker, NodeSoftware.NewRequest(), version: 3, MetadataTimeout);
+        return _versions[broker] = response.Body;
+    }
+
     /// <summary>Sends a request whose response has no byte fields.</summary>
+    /// <param name="version">The highest version to use. Every LogCluster source supports it, so only others negotiate.</param>
     public async Task<TResponse> CallAsync<TRequest, TResponse>(
         PeerAddress broker,
         IRequest<TRequest, TResponse> request,
@@ -127,8 +142,18 @@ internal sealed class SourceClient : IDisposable
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
-        using var response = await ClientOf(broker).SendAsync(broker, request, version, timeout ?? RequestTimeout);
-        return response.Body;
+        if (State.IsKafka || _versions.ContainsKey(broker))
+            version = SourceVersions.Negotiate(await VersionsOfAsync(broker), TRequest.Key, version);
+        try
+        {
+            using var response = await ClientOf(broker).SendAsync(broker, request, version, timeout ?? RequestTimeout);
+            return response.Body;
+        }
+        catch (IOException)
+        {
+            _versions.TryRemove(broker, out _);
+            throw;
+        }
     }
 
     /// <summary>Sends an internal call to a LogCluster source. A permanent error throws <see cref="PermanentFailureException"/>.</summary>

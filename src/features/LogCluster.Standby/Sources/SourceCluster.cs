@@ -22,8 +22,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
     public async Task<(string ClusterId, bool IsKafka)> IdentifyAsync()
     {
         var versions = await ReadVersionsAsync();
-        if (!versions.ApiKeys.Exists(api => api.ApiKey == (short)ApiKey.Fetch && api.MaxVersion >= SourceClient.FetchVersion))
-            throw new PermanentFailureException("the source must run Apache Kafka 3.1 or later");
+        SourceVersions.Check(versions);
         var clusterId = (await client.DescribeAsync(topics: [])).ClusterId
             ?? throw new PermanentFailureException("the source has no cluster id");
         return (clusterId, versions.LogClusterVersion.Length == 0);
@@ -67,7 +66,8 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
         var readable = metadata.Topics.Where(topic => KafkaSnapshot.Allows(topic.TopicAuthorizedOperations, AclOperation.Read));
         if (topics.ExceptBy(readable.Select(topic => topic.TopicId), topic => topic.Id).ToList() is [_, ..] denied)
             throw new PermanentFailureException(
-                $"the source user lacks READ on {Excerpt.OfNames(denied.ConvertAll(topic => topic.Name))}; grant it, or add --force"
+                $"the source user lacks READ on {Excerpt.OfNames(denied.ConvertAll(topic => topic.Name))}; "
+                    + "grant it, omit them with --exclude, or add --force"
             );
         await metadata.Brokers.ForEachAsync(int.MaxValue, broker => client.DescribeAsync(new(broker.Host, broker.Port), topics: []));
     }
@@ -106,7 +106,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
         {
             try
             {
-                return await client.CallAsync(client.AnyBroker, NodeSoftware.NewRequest(), version: 3, TimeSpan.FromSeconds(5));
+                return await client.VersionsOfAsync(client.AnyBroker);
             }
             catch (Exception e) when (e.IsTransient() && left > 0 && e is not LoginException)
             {

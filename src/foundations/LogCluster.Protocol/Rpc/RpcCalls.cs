@@ -191,7 +191,7 @@ public static class RpcCalls
     public static RpcCall<EmptyMessage, StandbyReport> DescribeStandby { get; } =
         new(RpcId.DescribeStandby, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<StandbyRequest, StandbyReport> ChangeStandby { get; } =
-        new(RpcId.ChangeStandby, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
+        new(RpcId.ChangeStandby, AlterCluster, 4 * SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
 
     // From a standby to any broker of its source.
     public static RpcCall<TakeSyncPointRequest, SyncPoint> TakeSyncPoint { get; } =

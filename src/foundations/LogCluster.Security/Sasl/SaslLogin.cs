@@ -14,6 +14,7 @@ public sealed class SaslLogin : ILogin
     private const short Version = 1;
 
     private readonly Func<SaslExchange, Task> _converse;
+    private readonly OAuthClient? _oauth;
 
     /// <summary>
     /// Reads the mechanism and the credentials from the settings. Throws <see cref="InvalidDataException"/> with one plain sentence.
@@ -27,7 +28,8 @@ public sealed class SaslLogin : ILogin
         own.RefuseJavaClasses();
         if (Mechanism == SaslNames.OAuthBearer)
         {
-            _converse = new OAuthClient(own, time).RunAsync;
+            _oauth = new(own, time);
+            _converse = _oauth.RunAsync;
             return;
         }
 
@@ -68,6 +70,8 @@ public sealed class SaslLogin : ILogin
 
     /// <summary>Called with the reason when authentication is rejected.</summary>
     public Action<string>? Refused { get; init; }
+
+    public Task PrepareAsync() => _oauth?.PrepareAsync() ?? Task.CompletedTask;
 
     public async Task<TimeSpan?> RunAsync(ILoginCalls connection)
     {

@@ -21,6 +21,9 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
 
     public SharedNodeKey? NodeKey { get; init; }
 
+    /// <summary>Receives the trust store's certificates that are in the chain of an accepted peer.</summary>
+    public Action<X509Certificate2>? Anchored { get; init; }
+
     /// <summary>The reason for rejecting the peer's certificate, as one sentence; null if it was not rejected.</summary>
     public string? Fault { get; private set; }
 
@@ -44,6 +47,8 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
             Fault = IsOptional && certificate is null ? null : "The peer presented no certificate, but mTLS requires one.";
         else if ((FaultOf(shown, chain, errors) ?? NodeKey?.FaultOf(shown)) is { } fault)
             Fault = $"The certificate {Printable(shown.Subject)} {fault}.";
+        else if (Anchored is not null)
+            chain.ChainElements.Select(link => link.Certificate).Where(IsTrusted).ToList().ForEach(Anchored);
         return Fault is null;
     }
 

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
@@ -21,6 +22,7 @@ public sealed class TlsContext
     private readonly TimeProvider _time;
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
+    private readonly ConcurrentDictionary<string, bool> _usedAnchors = new(StringComparer.Ordinal);
     private CertificateStores _stores;
     private TlsMaterial _material;
 
@@ -69,6 +71,10 @@ public sealed class TlsContext
     public DateTimeOffset? ExpiresAt => Refresh().Chain.Min(link => (DateTimeOffset?)link.NotAfter.ToUniversalTime());
 
     public bool HasTrustStore => _material.Trusted is not null;
+
+    /// <summary>The certificates of the trust store, each with whether it has verified a server so far.</summary>
+    internal IEnumerable<(X509Certificate2 Certificate, bool WasUsed)> Anchors =>
+        (_material.Trusted ?? []).Select(anchor => (anchor, _usedAnchors.ContainsKey(anchor.Thumbprint)));
 
     /// <summary>Creates the client side of a TLS handshake. Running it throws <see cref="LoginException"/> on failure.</summary>
     public TlsHandshake HandshakeWith(PeerAddress server)
@@ -158,6 +164,7 @@ public sealed class TlsContext
         var check = new PeerCheck(material.Trusted, isOfServer: true)
         {
             Host = _settings.SslEndpointIdentificationAlgorithm is "" ? null : host,
+            Anchored = anchor => _usedAnchors[anchor.Thumbprint] = true,
             NodeKey = NodeKey,
         };
         var options = new SslClientAuthenticationOptions

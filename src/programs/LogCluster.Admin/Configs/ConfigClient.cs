@@ -10,6 +10,7 @@ public sealed class ConfigClient(Cluster cluster)
     /// <summary>How many topics one DescribeConfigs request asks for.</summary>
     private const int TopicsPerRequest = 500;
 
+    private const short DocumentationVersion = 3;
     private const sbyte TopicSource = 1;
     private const sbyte DefaultSource = 5;
 
@@ -164,8 +165,9 @@ public sealed class ConfigClient(Cluster cluster)
     {
         var request = Request([name], keys);
         request.IncludeSynonyms = true;
-        request.IncludeDocumentation = withDocumentation;
-        using var response = await (await BrokerForAsync(name)).SendAsync(request);
+        var broker = await BrokerForAsync(name);
+        request.IncludeDocumentation = withDocumentation && broker.Negotiate(ApiKey.DescribeConfigs) >= DocumentationVersion;
+        using var response = await broker.SendAsync(request);
         var result = response.Body.Results[0];
         result.ErrorCode.ThrowIfError($"{name}", result.ErrorMessage);
         return result.Configs;

@@ -10,7 +10,7 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>The DescribeCluster endpoint type that selects controllers (KIP-919).</summary>
     internal const sbyte ControllerEndpoints = 2;
 
-    /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
+    /// <summary>The first version that lists features, which Kafka 2.4 introduced. Older brokers get version 0.</summary>
     private const short ApiVersionsVersion = 3;
 
     /// <summary>The time within which a SASL listener is expected to disconnect an unauthenticated client.</summary>
@@ -61,9 +61,14 @@ public sealed class BrokerConnection : IDisposable
             var request = Introduction(access.ClientId);
             (request.WantsProgram, request.WantsNodes, request.WantedNode) = (true, true, (broker ?? NodeId.None).Value);
             using var response = await client.SendAsync(request, ApiVersionsVersion, timeout);
-            if (response.Body.ErrorCode != ErrorCode.None)
-                throw new IOException($"{address} did not report its API versions: {response.Body.ErrorCode.Name()}.");
-            return new BrokerConnection(client, access, address, response.Body, timeout);
+            using var fallback =
+                response.Body.ErrorCode == ErrorCode.UnsupportedVersion
+                    ? await client.SendAsync(new ApiVersionsRequest(), version: 0, timeout)
+                    : null;
+            var versions = (fallback ?? response).Body;
+            if (versions.ErrorCode != ErrorCode.None)
+                throw new IOException($"{address} did not report its API versions: {versions.ErrorCode.Name()}.");
+            return new BrokerConnection(client, access, address, versions, timeout);
         }
         catch
         {

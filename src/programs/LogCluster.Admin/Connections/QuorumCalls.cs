@@ -22,12 +22,18 @@ public sealed class QuorumCalls(Cluster cluster)
 
     /// <summary>
     /// Waits for an active controller, then connects to a broker that forwards metadata changes to it. Throws <see cref="AdminException"/>
-    /// if no controller is elected in time.
+    /// if no controller is elected in time. In ZooKeeper mode, brokers do not forward changes, so it connects to the controller itself.
     /// </summary>
-    public async Task<BrokerConnection> ConnectAsync() =>
-        await WaitForControllerAsync()
-            ? await cluster.AnyAsync()
-            : throw new AdminException("The controllers have no majority, so nothing can be changed.", AdminFault.NoController);
+    public async Task<BrokerConnection> ConnectAsync()
+    {
+        if (!await WaitForControllerAsync())
+            throw new AdminException("The controllers have no majority, so nothing can be changed.", AdminFault.NoController);
+        var any = await cluster.AnyAsync();
+        if (any.Supports(ApiKey.DescribeQuorum))
+            return any;
+        var metadata = await cluster.DescribeAsync([]);
+        return metadata.Brokers.ContainsKey(metadata.Controller.Value) ? await cluster.ConnectAsync(metadata.Controller) : any;
+    }
 
     /// <summary>Waits up to ten seconds for an active controller; returns false if none is elected.</summary>
     public async Task<bool> WaitForControllerAsync()

@@ -15,6 +15,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
 
     private const int RebalanceTimeoutMs = 60_000;
     private const short SubscriptionVersion = 1;
+    private const short BatchedLeaveVersion = 3;
 
     /// <summary>The time between heartbeats: at most a third of the session timeout, so that two may be lost.</summary>
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(3);
@@ -185,7 +186,9 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
         await admin.Cluster.Coordinators.CallAsync<object>(group, async coordinator =>
         {
             using var response = await coordinator.SendAsync(
-                new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = _memberId }] }
+                coordinator.Negotiate(ApiKey.LeaveGroup) >= BatchedLeaveVersion
+                    ? new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = _memberId }] }
+                    : new LeaveGroupRequest { GroupId = group, MemberId = _memberId }
             );
             return (response.Body.ErrorCode, null);
         });

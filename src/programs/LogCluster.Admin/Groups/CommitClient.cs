@@ -11,8 +11,8 @@ public sealed class CommitClient(Cluster cluster)
     /// <summary>The last version that identifies topics by name.</summary>
     private const short VersionMax = 9;
 
-    /// <summary>The first version that requests several groups at once. Every broker of Kafka 4 supports it.</summary>
-    private const short BatchedVersion = 8;
+    /// <summary>The first version that can wait for open transactions (KIP-447).</summary>
+    private const short StableVersion = 7;
 
     private readonly QueueClient _queues = new(cluster);
 
@@ -24,21 +24,15 @@ public sealed class CommitClient(Cluster cluster)
             group,
             async coordinator =>
             {
-                if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
+                var version = coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax);
+                if (version < OffsetFetchLayouts.AllTopicsVersion)
                     throw new AdminException(
                         $"{coordinator.Address} does not support OffsetFetch in a version that {cluster.ClientId} supports."
                     );
-                using var response = await coordinator.SendAsync(
-                    new OffsetFetchRequest
-                    {
-                        Topics = [],
-                        Groups = [new() { GroupId = group, Topics = null }],
-                        RequireStable = isStable,
-                        WantsCommitTimes = true,
-                    },
-                    VersionMax
-                );
-                return OffsetsOf(response.Body.Groups[0]);
+                var request = OffsetFetchLayouts.RequestFor(group, version);
+                (request.RequireStable, request.WantsCommitTimes) = (isStable && version >= StableVersion, true);
+                using var response = await coordinator.SendAsync(request, version);
+                return OffsetsOf(response.Body.ToGroup(group));
             }
         );
         if (error != ErrorCode.GroupIdNotFound)
@@ -75,7 +69,7 @@ public sealed class CommitClient(Cluster cluster)
     )
     {
         var found = new Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>(StringComparer.Ordinal);
-        if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
+        if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < OffsetFetchLayouts.BatchedVersion)
             return found;
         var request = new OffsetFetchRequest
         {

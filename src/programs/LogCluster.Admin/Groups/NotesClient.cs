@@ -57,6 +57,8 @@ public sealed class NotesClient(Cluster cluster)
         bool withStatuses
     )
     {
+        if (coordinator.Negotiate(ApiKey.OffsetFetch) < OffsetFetchLayouts.BatchedVersion)
+            return groups.ToDictionary(group => group, _ => (ErrorCode.None, (GroupNotes?)null), StringComparer.Ordinal);
         using var response = await coordinator.SendAsync(
             new OffsetFetchRequest
             {

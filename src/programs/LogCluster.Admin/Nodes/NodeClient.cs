@@ -47,6 +47,8 @@ public sealed class NodeClient(Cluster cluster)
     public async Task<IReadOnlyList<(BrokerInfo Info, bool IsFenced)>> RegisteredBrokersAsync()
     {
         var any = await cluster.AnyAsync();
+        if (!any.Supports(ApiKey.DescribeCluster))
+            return [.. (await cluster.DescribeAsync([])).Brokers.Values.Select(broker => (broker, false))];
         using var response = await any.SendAsync(
             new DescribeClusterRequest { IncludeFencedBrokers = any.Negotiate(ApiKey.DescribeCluster) >= FencedBrokersVersion }
         );

@@ -11,6 +11,8 @@ public sealed class TopicClient(Cluster cluster)
     /// <summary>The maximum number of partitions per DescribeTopicPartitions response.</summary>
     private const int PagePartitionsMax = 2000;
 
+    private const short DeleteByIdVersion = 6;
+
     /// <summary>
     /// Describes the named topics, or all if <c>names</c> is null, with pagination where supported (KIP-966). Throws if any topic has an
     /// error.
@@ -189,18 +191,22 @@ public sealed class TopicClient(Cluster cluster)
         ));
     }
 
-    /// <summary>Deletes topics by id, so that a new topic with the same name survives. Returns the outcome for each.</summary>
+    /// <summary>Deletes topics by id, if they have one, so that a new topic with the same name survives. Returns each outcome.</summary>
     internal async Task<List<TopicOutcome>> DeleteAsync(IReadOnlyList<TopicInfo> topics)
     {
         var controller = await cluster.Quorum.ConnectAsync();
-        using var response = await controller.SendAsync(
-            new DeleteTopicsRequest
-            {
-                TimeoutMs = cluster.TimeoutMs,
-                Topics = [.. topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState { TopicId = topic.Id })],
-                TopicNames = [.. topics.Select(topic => topic.Name)],
-            }
-        );
+        var request = new DeleteTopicsRequest { TimeoutMs = cluster.TimeoutMs };
+        if (controller.Negotiate(ApiKey.DeleteTopics) < DeleteByIdVersion)
+            request.TopicNames = [.. topics.Select(topic => topic.Name)];
+        else
+            request.Topics.AddRange(
+                topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState
+                {
+                    TopicId = topic.Id,
+                    Name = topic.Id.IsZero ? topic.Name : null,
+                })
+            );
+        using var response = await controller.SendAsync(request);
         return response.Body.Responses.ConvertAll(result =>
         {
             var name = result.Name ?? topics.FirstOrDefault(topic => topic.Id == result.TopicId)?.Name ?? $"{result.TopicId}";
