@@ -66,7 +66,7 @@ public sealed class RestoreComparisonTests
     [Fact]
     public void Saved_broker_defaults_become_overrides_in_a_cluster_that_is_in_use()
     {
-        using var source = WithBackup(1, ("log.retention.hours", "-1"));
+        using var source = WithBackup(1, ("log.retention.hours", "-1"), ("compression.type", "zstd"));
         source.Run(1, async connection =>
         {
             await connection.CreateTopicAsync(Name);
@@ -79,6 +79,7 @@ public sealed class RestoreComparisonTests
             await connection.CreateTopicAsync("smoke-test");
             await target.RestoreAsync(Everything());
             var settings = target.Image.ConfigsOf(ConfigResource.Topic(Name));
+            Assert.Equal("zstd", settings["compression.type"]);
             Assert.Equal(("-1", "5000000"), (settings["retention.ms"], settings["max.message.bytes"]));
             Assert.DoesNotContain("message.max.bytes", target.Image.ConfigsOf(ConfigResource.AllBrokers).Keys, StringComparer.Ordinal);
         });

@@ -88,6 +88,7 @@ public sealed class StandbyAccessTests
                 foreach (var key in (string[])["logcluster.standby.state", "logcluster.standby.source.credentials"])
                     Assert.Equal(ErrorCode.InvalidConfig, await west.AlterAsync(ConfigResource.AllBrokers, (key, "AAAA")));
                 Assert.Equal(ErrorCode.InvalidConfig, await east.AlterAsync(ConfigResource.Topic(Name), ("standby.copy", "forged")));
+                Assert.Equal(ErrorCode.InvalidConfig, await east.AlterAsync(ConfigResource.Topic(Name), ("standby.deferred", "true")));
                 var points = Requests.Fetch(12, SystemTopic.SyncPoints.Name, Uuid.Zero, 0);
                 Assert.Equal(ErrorCode.NotLeaderOrFollower, (await kafka.CallAsync(points, version: 12)).Only().ErrorCode);
                 await kafka.FindCoordinatorAsync("g");

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
-using LogCluster.Wording;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
