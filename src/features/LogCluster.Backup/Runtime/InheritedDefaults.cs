@@ -12,7 +12,7 @@ internal static class InheritedDefaults
     public static IReadOnlyList<string> Keys { get; } =
     [
         .. from key in ConfigTable.Of(ConfigScope.Topic)
-        where key.Synonyms.Any() && key.Name != MinInSync.Key && !IsOfTiering(key.Name)
+        where key.Synonyms.Count > 0 && key.Name != MinInSync.Key && !IsOfTiering(key.Name)
         select key.Name,
     ];
 
