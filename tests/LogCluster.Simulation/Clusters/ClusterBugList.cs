@@ -77,10 +77,21 @@ public static class ClusterBugList
         }
             .Under(ClusterFault.BitFlips)
             .With(plan => plan with { FaultCount = 2 }),
-        ["new-disk-with-the-old-id"] = new ClusterBug { OnDisk = () => new NewDiskWithOldId() }.Under(
-            ClusterFault.KillAll,
-            ClusterFault.NewDiskAfterDeathOfAll
-        ),
+        // The node also reports its empty logs as intact. The controller would compare the logs of all replicas after its own crash, or
+        // with a higher minimum.
+        ["new-disk-with-the-old-id"] = new()
+        {
+            OnDisk = () => new NewDiskWithOldId(),
+            Probe = _ => new NodeProbe { Node = new() { DistrustsCrashedLogs = false } },
+            Plan = random =>
+                ClusterPlan.WithReassignments(random).WithReplicas(2, minInSync: 1) with
+                {
+                    Churns = false,
+                    MoreSettings = [],
+                    FaultCount = 6,
+                    Faults = [ClusterFault.KillAll, ClusterFault.NewDiskAfterDeathOfReplicas, ClusterFault.NewDiskAfterDeathOfReplicas],
+                },
+        },
         ["counts-records-before-the-journal-is-flushed"] = new()
         {
             OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, DataFiles.IsJournal)),

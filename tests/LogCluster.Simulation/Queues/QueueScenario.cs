@@ -5,6 +5,7 @@ using LogCluster.Records;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Queues;
@@ -107,6 +108,9 @@ public static class QueueScenario
             var segment = DataFiles.Files(node.Machine.Disk, $"{SimulatedBroker.DataDirectory}/{Topic}-0", ".log")[^1];
             using (var file = node.Machine.Disk.Open(segment, DiskOpen.Existing))
                 file.SetLength(Random.NextInt64(file.Length));
+            // Otherwise recovery would restore the jobs, or skip their offsets.
+            foreach (var path in DataFiles.Files(node.Machine.Disk, SimulatedBroker.DataDirectory, extension: "").Where(ShowsFlushes))
+                node.Machine.Disk.DeleteFile(path);
             node.WasDamaged = true;
             _ = node.Launch();
             ForgetProducer();
@@ -119,6 +123,9 @@ public static class QueueScenario
                     throw World.Fail($"record {missed.Value} was skipped after the log had lost its tail");
             }
         }
+
+        private static bool ShowsFlushes(string path) =>
+            DataFiles.IsJournal(path) || DataFiles.Has(path, OffsetCheckpoint.RecoveryPointFile);
 
         private async Task<bool> IsDrainedAsync()
         {
