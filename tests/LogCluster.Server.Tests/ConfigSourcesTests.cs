@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Text;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server.Configuration;
 
@@ -65,6 +66,14 @@ public sealed class ConfigSourcesTests : IDisposable
         Assert.Null(ConfigSources.Load(null, new Hashtable(), [assignment], out var fault));
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
         Assert.EndsWith(".", fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_file_in_latin1_is_rejected_instead_of_garbled()
+    {
+        File.WriteAllText(_file, "ssl.key.password=grün", Encoding.Latin1);
+        Assert.Null(ConfigSources.Load(_file, new Hashtable(), [], out var fault));
+        Assert.Contains($"{_file} is not UTF-8 text", fault, StringComparison.Ordinal);
     }
 
     [Fact]

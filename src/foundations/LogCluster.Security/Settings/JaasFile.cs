@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using LogCluster.Core;
 
 namespace LogCluster.Security.Settings;
 
@@ -38,7 +39,7 @@ public static partial class JaasFile
     {
         try
         {
-            return File.ReadAllText(path);
+            return TextFile.Read(path);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -129,7 +129,7 @@ internal sealed class CsvRowWriter : RowWriter
 
     private void WriteLine(IEnumerable<string> fields)
     {
-        _output.Write(Terminal.ForStdout(string.Join(',', fields.Select(Quote))));
+        _output.Write(Terminal.ForStdout(string.Join(',', fields.Select(field => Quote(CsvCell.Escape(field))))));
         _output.Write('\n');
     }
 

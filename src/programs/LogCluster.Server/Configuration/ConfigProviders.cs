@@ -67,8 +67,8 @@ internal static partial class ConfigProviders
         var found = provider switch
         {
             "EnvVarConfigProvider" => environment[name] as string,
-            "DirectoryConfigProvider" => File.ReadAllText(Path.Combine(path, name)),
-            _ => PropertiesFile.Parse(File.ReadAllLines(path)).LastOrDefault(entry => entry.Key == name).Value,
+            "DirectoryConfigProvider" => TextFile.Read(Path.Combine(path, name)),
+            _ => PropertiesFile.Parse(TextFile.ReadLines(path)).LastOrDefault(entry => entry.Key == name).Value,
         };
         return found ?? throw new IOException($"{key} refers to {reference.Value}, which does not exist.");
     }

@@ -108,6 +108,6 @@ internal static class ConfigSources
 
     private static IEnumerable<ConfigValue> FromFile(string file) =>
         PropertiesFile
-            .Parse(File.ReadAllLines(file))
+            .Parse(TextFile.ReadLines(file))
             .Select(entry => new ConfigValue(entry.Key, entry.Value, ConfigSource.StaticBroker, $"{file}:{entry.Line}"));
 }

@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Text;
 using LogCluster.Amqp.Management;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -242,12 +243,7 @@ internal sealed partial class RabbitImage
         [
             .. files
                 .Order(StringComparer.Ordinal)
-                .Select(file =>
-                    (
-                        $"{file} ({setting.Origin})",
-                        File.ReadAllBytes(file) is var json && json is [0xEF, 0xBB, 0xBF, .. var rest] ? rest : json
-                    )
-                ),
+                .Select(file => ($"{file} ({setting.Origin})", Encoding.UTF8.GetBytes(TextFile.Read(file)))),
         ];
     }
 

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Text.RegularExpressions;
+using LogCluster.Core;
 
 namespace LogCluster.Server.Configuration;
 
@@ -73,7 +74,7 @@ internal static partial class RabbitSettings
     }
 
     private static IEnumerable<RabbitSetting> OfConf(string file, IDictionary environment) =>
-        from line in File.ReadAllLines(file)
+        from line in TextFile.ReadLines(file)
         let parts = line.Split('=', 2, StringSplitOptions.TrimEntries)
         where parts[0] is [not '#', ..]
         let value = Reference()
@@ -102,7 +103,7 @@ internal static partial class RabbitSettings
     private static RabbitSetting OfErlang(Match match, string source) =>
         new(match.Groups["key"].Value, match.Groups["value"].Value, $"{match.Groups["key"].Value} in {source}");
 
-    private static string WithoutComments(string file) => Comment().Replace(File.ReadAllText(file), "${text}");
+    private static string WithoutComments(string file) => Comment().Replace(TextFile.Read(file), "${text}");
 
     [GeneratedRegex("""(?<text>"[^"]*")|%.*""", RegexOptions.ExplicitCapture)]
     private static partial Regex Comment();

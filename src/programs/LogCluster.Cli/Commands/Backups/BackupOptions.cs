@@ -31,6 +31,7 @@ internal sealed class BackupOptions
     public Option<string?> Backup { get; } =
         Parameter.WithValue<string?>("--backup", "ID", "The backup id, if the repository contains several backups.");
 
+    /// <summary>Reads the key without <see cref="TextFile"/>, because a repository whose key file is not UTF-8 must still open.</summary>
     public string KeyOf(CommandContext context) =>
         context.Get(KeyFile) is not { } file ? ""
         : File.ReadAllText(file).Trim() is { Length: > 0 and <= 1_000 } key ? key

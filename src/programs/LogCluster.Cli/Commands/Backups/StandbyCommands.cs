@@ -259,7 +259,7 @@ internal static class StandbyCommands
     {
         try
         {
-            var entries = PropertiesFile.Parse(File.ReadAllLines(file)).ToList();
+            var entries = PropertiesFile.Parse(TextFile.ReadLines(file)).ToList();
             return PortableSecurity
                 .Export(new(key => entries.FindLast(entry => entry.Key == key).Value?.Trim()), TimeProvider.System)
                 .ConvertAll(one => new SourceConfig.SourceProperty { Name = one.Key, Value = one.Value });

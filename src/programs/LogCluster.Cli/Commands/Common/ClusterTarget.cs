@@ -17,7 +17,13 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     /// <summary>The URL of an external schema registry; null or empty to use the cluster's registry.</summary>
     public string? RegistryUrl { get; private init; }
 
+    /// <summary>The environment variable or context that supplied the addresses; null for <c>--bootstrap</c> and the default.</summary>
+    public string? Origin { get; init; }
+
     private SaslLogin? Login { get; init; }
+
+    /// <summary>The entries of <see cref="ClientFile"/>, which is read only once, because it may be a pipe.</summary>
+    private List<(int Line, string Key, string Value)> ClientProperties { get; init; } = [];
 
     /// <summary>
     /// Determines the target cluster from the command line. A context's client properties apply only with its own addresses, so its
@@ -26,16 +32,22 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     public static ClusterTarget Of(ParseResult parsed, CommonOptions common, bool mayPrompt = true)
     {
         var context = parsed.GetValue(common.Context);
-        var target = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context) with
+        var named = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context);
+        var variable =
+            context is not null && named?.ClientFile is not null
+                ? null
+                : Environment.GetEnvironmentVariable(CommonOptions.ClientFileVariable);
+        var file = (parsed.GetValue(common.ClientFile) ?? variable) is { Length: > 0 } given ? given : named?.ClientFile;
+        var target = (named ?? new([new PeerAddress("localhost", Bootstrap.DefaultPort)])) with
         {
+            ClientFile = file,
+            ClientProperties = file is null ? [] : Explained(file, () => PropertiesFile.Parse(TextFile.ReadLines(file)).ToList()),
             Login = common.Login.Read(parsed, mayPrompt),
             RegistryUrl = parsed.GetValue(common.Registry) ?? Environment.GetEnvironmentVariable(HttpRegistry.Variable),
         };
-        var variable =
-            context is not null && target.ClientFile is not null
-                ? null
-                : Environment.GetEnvironmentVariable(CommonOptions.ClientFileVariable);
-        return (parsed.GetValue(common.ClientFile) ?? variable) is { Length: > 0 } file ? target with { ClientFile = file } : target;
+        // --bootstrap overrides the file's addresses, as in Kafka's tools. So does a context that was saved with this file.
+        var isOverridden = named is { Origin: null } || file == named?.ClientFile;
+        return isOverridden ? target : target.WithAddressesOfClientFile();
     }
 
     public ClientSecurity ReadSecurity() =>
@@ -59,16 +71,34 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
         return http;
     }
 
-    private T Read<T>(Func<SecuritySettings, T> open)
+    /// <summary>Replaces the default address with the client file's, and rejects a file that contradicts <see cref="Origin"/>.</summary>
+    private ClusterTarget WithAddressesOfClientFile()
+    {
+        if (ClientProperty("bootstrap.servers") is not { Length: > 0 } servers)
+            return this;
+        var addresses = Bootstrap.Parse(servers, $"bootstrap.servers in {ClientFile}", isCommandLine: true);
+        return Origin is null ? this with { Addresses = addresses }
+            : Addresses.Intersect(addresses).Any() ? this
+            : throw new WrongCommandLineException(
+                $"{Origin} selects {string.Join(',', Addresses)}, but {ClientFile} has bootstrap.servers={servers}. "
+                    + "Select the cluster with --bootstrap, or remove one of these addresses."
+            );
+    }
+
+    private string? ClientProperty(string key) => ClientProperties.FindLast(entry => entry.Key == key).Value?.Trim();
+
+    private T Read<T>(Func<SecuritySettings, T> open) =>
+        Explained(ClientFile, () => open(new SecuritySettings(key => ClientProperty(key) ?? DefaultOf(key))));
+
+    private static T Explained<T>(string? clientFile, Func<T> read)
     {
         try
         {
-            var entries = PropertiesFile.Parse(ClientFile is null ? [] : File.ReadAllLines(ClientFile)).ToList();
-            return open(new SecuritySettings(key => entries.FindLast(entry => entry.Key == key).Value?.Trim() ?? DefaultOf(key)));
+            return read();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
-            throw new WrongCommandLineException($"--command-config {ClientFile}: {e.Message}");
+            throw new WrongCommandLineException($"--command-config {clientFile}: {e.Message}");
         }
     }
 

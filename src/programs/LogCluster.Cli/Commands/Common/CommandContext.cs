@@ -34,7 +34,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public Cluster Cluster => Admin.Cluster;
 
-    public ClusterTarget Target => ClusterTarget.Of(parsed, common);
+    public ClusterTarget Target => field ??= ClusterTarget.Of(parsed, common);
 
     public bool IsDryRun => parsed.GetValue(common.DryRun);
 

@@ -16,7 +16,8 @@ internal sealed class CommonOptions
         new("--bootstrap", "-b")
         {
             Description =
-                $"Bootstrap servers: HOST:PORT[,HOST:PORT...]. Default: {BootstrapVariable}, then the context, then localhost:9092.",
+                $"Bootstrap servers: HOST:PORT[,HOST:PORT...]. Default: {BootstrapVariable}, the context, the --command-config file, "
+                + "then localhost:9092.",
             HelpName = "HOST:PORT,...",
             Recursive = true,
         };
@@ -96,19 +97,18 @@ internal sealed class CommonOptions
     }
 }
 
-/// <summary>
-/// Finds the address of the cluster: in an option, in the environment, or in the current context. The default is this machine.
-/// </summary>
+/// <summary>Finds the address of the cluster: in an option, in the environment, or in the current context.</summary>
 internal static class Bootstrap
 {
     public const int DefaultPort = 9092;
 
-    public static ClusterTarget Resolve(string? flag, string? contextFlag)
+    /// <summary>Returns the cluster that the user has selected, or null if there is none.</summary>
+    public static ClusterTarget? Resolve(string? flag, string? contextFlag)
     {
         if (flag is not null)
             return new(Parse(flag, "--bootstrap", isCommandLine: true));
         if (contextFlag is null && Environment.GetEnvironmentVariable(CommonOptions.BootstrapVariable) is { Length: > 0 } variable)
-            return new(Parse(variable, CommonOptions.BootstrapVariable, isCommandLine: false));
+            return new(Parse(variable, CommonOptions.BootstrapVariable, isCommandLine: false)) { Origin = CommonOptions.BootstrapVariable };
         var named = contextFlag ?? Environment.GetEnvironmentVariable(CommonOptions.ContextVariable);
         var isFile = named is { Length: > 0 } && ContextFile.IsFile(named);
         var path = isFile ? named! : ContextFile.DefaultPath;
@@ -118,7 +118,10 @@ internal static class Bootstrap
             return new(
                 Parse(file.AddressesOf(name), path, isCommandLine: false),
                 file.ClientFiles.GetValueOrDefault(name ?? file.Current ?? "")
-            );
+            )
+            {
+                Origin = $"The context {name ?? file.Current ?? path}",
+            };
         }
 
         if (contextFlag is not null)
@@ -126,7 +129,7 @@ internal static class Bootstrap
                 $"--context {contextFlag}: "
                     + $"{(isFile ? "no such file" : $"there are no contexts yet. Add one: logctl context set {contextFlag} HOST:PORT")}."
             );
-        return new([new PeerAddress("localhost", DefaultPort)]);
+        return null;
     }
 
     public static List<PeerAddress> Parse(string text, string source, bool isCommandLine)

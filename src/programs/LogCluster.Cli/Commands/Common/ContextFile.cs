@@ -47,7 +47,7 @@ internal sealed class ContextFile(string path)
         var file = new ContextFile(path);
         foreach (
             var line in File.Exists(path)
-                ? File.ReadLines(path).Select(line => line.Trim()).Where(line => line.Length > 0 && line[0] != '#')
+                ? TextFile.ReadLines(path).Select(line => line.Trim()).Where(line => line.Length > 0 && line[0] != '#')
                 : []
         )
         {

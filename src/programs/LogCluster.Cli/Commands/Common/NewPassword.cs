@@ -24,7 +24,7 @@ internal sealed class NewPassword
 
     /// <summary>Reads a password from a file, without the line ending.</summary>
     public static string ReadFile(string path) =>
-        (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password
+        FileArgument.ReadText(path).TrimEnd('\r', '\n') is { Length: > 0 } password
             ? password
             : throw new LogctlException($"{path} contains no password.");
 

@@ -41,7 +41,7 @@ internal static class OffsetsImportCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = new Argument<string>("group") { Description = "Name of the group, which may be new." };
-        var file = new Argument<string>("file") { Description = "A file created by offsets export." };
+        var file = new Argument<string>("file") { Description = OffsetsFile.Help };
         var execute = ExecuteOption.Create();
         return new LogctlCommand("import", "Commit offsets from a file.", "logctl offsets import billing-copy billing.csv --execute")
         {
@@ -50,7 +50,7 @@ internal static class OffsetsImportCommand
             execute,
         }.WithChange(common, context =>
             OffsetsResetCommand.RunAsync(context, execute, context.Get(name), reset =>
-                reset.PlanAsync(OffsetAssignments.ReadFile(context.Get(file)))
+                reset.PlanAsync(OffsetsFile.Read(context.Get(file), context.Get(name)))
             )
         );
     }
@@ -83,7 +83,7 @@ internal static class OffsetsExportCommand
     }
 }
 
-/// <summary>Parses offsets: <c>orders:0=42</c> on the command line, <c>topic,partition,offset</c> in a file.</summary>
+/// <summary>Parses offsets on the command line, such as <c>orders:0=42</c>.</summary>
 internal static class OffsetAssignments
 {
     public static SortedDictionary<TopicPartition, long> Parse(IEnumerable<string> texts)
@@ -108,34 +108,7 @@ internal static class OffsetAssignments
         return offsets;
     }
 
-    /// <summary>
-    /// Reads a CSV file written by <c>offsets export</c>: a header, then one line per partition. A leading group column is ignored.
-    /// </summary>
-    public static SortedDictionary<TopicPartition, long> ReadFile(string path)
-    {
-        var offsets = new SortedDictionary<TopicPartition, long>();
-        var number = 0;
-        foreach (var line in File.ReadLines(path))
-        {
-            number++;
-            if (
-                line.Trim() is not { Length: > 0 } text
-                || text[0] == '#'
-                || (number == 1 && text.EndsWith("topic,partition,offset", StringComparison.Ordinal))
-            )
-                continue;
-            var fields = text.Split(',');
-            if (fields.Length is < 3 or > 4 || !TryParse(fields[^2], fields[^1], out var partition, out var offset))
-                throw new LogctlException($"{path}, line {number}: \"{text}\" is not topic,partition,offset.");
-            var isNew = offsets.TryAdd(new TopicPartition(fields[^3], partition), offset);
-            if (!isNew)
-                throw new LogctlException($"{path}, line {number}: partition {partition} of {fields[^3]} occurs twice.");
-        }
-
-        return offsets.Count > 0 ? offsets : throw new LogctlException($"{path} has no offsets.");
-    }
-
-    private static bool TryParse(string partitionText, string offsetText, out int partition, out long offset)
+    public static bool TryParse(string partitionText, string offsetText, out int partition, out long offset)
     {
         offset = -1;
         return int.TryParse(partitionText, NumberStyles.None, CultureInfo.InvariantCulture, out partition)

@@ -25,7 +25,7 @@ internal static class OffsetsResetCommand
             "N",
             "Shift by N records (backwards if negative), within the log's offset range."
         );
-        var file = Parameter.WithValue<string?>("--file", "FILE", "A file created by offsets export.");
+        var file = Parameter.WithValue<string?>("--file", "FILE", OffsetsFile.Help);
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "reset",
@@ -60,7 +60,7 @@ internal static class OffsetsResetCommand
                 throw new WrongCommandLineException("Specify the partitions: --topic orders, --topic orders:0,1 or --all-topics.");
             if (position is OffsetPosition.Since since)
                 await CommandContext.Errors.WriteLineAsync($"--to {context.Get(to)} means {TimeText.ToIso(since.TimestampMs)}.");
-            var offsets = context.Get(file) is { } path ? OffsetAssignments.ReadFile(path) : null;
+            var offsets = context.Get(file) is { } path ? OffsetsFile.Read(path, context.Get(name)) : null;
             var partitions =
                 selected.Count > 0 ? await TopicSelection.ResolveAsync(context.Admin, await context.Queues.SelectAsync(selected)) : [];
             var group = offsets is null

@@ -4,7 +4,7 @@ namespace LogCluster.Cli.Commands.Messages;
 
 /// <summary>
 /// Reads the lines of a stream as bytes, without line ends. It calls <c>idle</c> before it waits for more input, so that earlier lines can
-/// be sent. Disposing leaves the stream open.
+/// be sent. A byte order mark is not part of the first line. Disposing leaves the stream open.
 /// </summary>
 internal sealed class LineSource(Stream stream, Func<Task> idle)
 {
@@ -19,6 +19,7 @@ internal sealed class LineSource(Stream stream, Func<Task> idle)
     private int _end;
     private int _scanned;
     private bool _isAtEnd;
+    private bool _isFirstLine = true;
 
     /// <summary>Reads the next line into a new array; null at the end of the stream.</summary>
     public async ValueTask<byte[]?> ReadAsync(CancellationToken cancellation)
@@ -40,10 +41,22 @@ internal sealed class LineSource(Stream stream, Func<Task> idle)
         var line = _buffer.AsSpan(_start, lineEnd - _start);
         if (newlineBytes > 0 && line is [.., (byte)'\r'])
             line = line[..^1];
-        var copy = line.ToArray();
+        var copy = (_isFirstLine ? WithoutByteOrderMark(line) : line).ToArray();
+        _isFirstLine = false;
         _start = _scanned = lineEnd + newlineBytes;
         return copy;
     }
+
+    private static Span<byte> WithoutByteOrderMark(Span<byte> line) =>
+        line switch
+        {
+            [0xEF, 0xBB, 0xBF, .. var rest] => rest,
+            // Binary records may start with the same two bytes, but ASCII characters in UTF-16 also have a zero byte.
+            [0xFF, 0xFE, _, 0, ..] or [0xFE, 0xFF, 0, ..] => throw new LogctlException(
+                "The input is UTF-16 text. Save it with the UTF-8 encoding."
+            ),
+            _ => line,
+        };
 
     private async Task FillAsync(CancellationToken cancellation)
     {

@@ -101,7 +101,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
     {
         try
         {
-            using var content = JsonDocument.Parse(File.ReadAllBytes(file.FullName));
+            using var content = JsonDocument.Parse(TextFile.Read(file.FullName));
             var users = content.RootElement.EnumerateArray().Select(user => Parse(user, file.DirectoryName!)).ToList();
             var twice = users.CountBy(user => user.Name, StringComparer.Ordinal).FirstOrDefault(name => name.Value > 1).Key;
             return twice is null ? users : throw new FormatException($"it lists {twice} twice.");

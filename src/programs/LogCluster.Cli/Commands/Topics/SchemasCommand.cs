@@ -122,7 +122,7 @@ internal static class SchemasCommand
         var file = new SchemaFile(command);
         return command.WithAction(common, async context =>
         {
-            var conflicts = await context.Admin.Registry.CheckAsync(context.Get(subject), await file.ReadAsync(context));
+            var conflicts = await context.Admin.Registry.CheckAsync(context.Get(subject), file.Read(context));
             var isNew = conflicts is [] && await context.Admin.Registry.FindAsync(context.Get(subject)) is null;
             Print(
                 context,
@@ -146,7 +146,7 @@ internal static class SchemasCommand
         var file = new SchemaFile(command);
         return command.WithChange(common, async context =>
         {
-            var (name, source) = (context.Get(subject), await file.ReadAsync(context));
+            var (name, source) = (context.Get(subject), file.Read(context));
             if (context.IsDryRun && await context.Admin.Registry.CheckAsync(name, source) is [var conflict, ..])
                 throw new LogctlException(conflict);
             if (context.OnlyPreviews($"register the schema for {name}"))
@@ -303,7 +303,7 @@ internal sealed class SchemaFile
         command.Add(_references);
     }
 
-    public async Task<SchemaSource> ReadAsync(CommandContext context)
+    public SchemaSource Read(CommandContext context)
     {
         var file = context.Get(_file);
         var format = context.Get(_type)?.ToUpperInvariant()
@@ -315,8 +315,7 @@ internal sealed class SchemaFile
                 _ => throw new WrongCommandLineException("Specify the schema type: --type avro, protobuf or json."),
             };
         var references = Array.ConvertAll(context.Get(_references)!, ReferenceOf);
-        using var input = new StreamReader(file == "-" ? Console.OpenStandardInput() : File.OpenRead(file));
-        return new(format, await input.ReadToEndAsync(context.Cancellation), references);
+        return new(format, FileArgument.ReadText(file), references);
     }
 
     private static SchemaReference ReferenceOf(string text) =>

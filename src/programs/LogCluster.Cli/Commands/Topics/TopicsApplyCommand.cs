@@ -132,7 +132,7 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
     {
         try
         {
-            using var content = JsonDocument.Parse(File.ReadAllBytes(file.FullName));
+            using var content = JsonDocument.Parse(TextFile.Read(file.FullName));
             return [.. content.RootElement.EnumerateArray().Select(Parse)];
         }
         catch (IOException e)
