@@ -52,7 +52,7 @@ public sealed class BackupScrubbingTests
             Assert.Equal(1, (await cluster.StatusAsync()).MissingCount);
 
             repair();
-            await (requiresScrubbing ? cluster.Delay(TimeSpan.FromSeconds(5)) : cluster.BackUpAsync());
+            await cluster.BackUpAsync();
             Assert.False(await IsLostAsync(cluster));
             await cluster.RestoreAsync(TopicNamed(Name));
             Assert.Equal(ValuesOf(0, 3), await cluster.ReadAsync());

@@ -122,6 +122,8 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// </summary>
     public async Task<bool> CheckNewestAsync(BackupEpoch epoch)
     {
+        if (_lost.Count > 0)
+            await _scrubber.RecheckAsync(epoch.Archive);
         var (collector, newest) = (new GarbageCollector(epoch.Archive, _scrubber.GetFindings()), epoch.Stored!);
         await collector.MarkAsync([newest.Name], newest);
         await collector.MarkLastCopiesAsync(RetentionOf(epoch, newest).FindRestorable());

@@ -70,6 +70,13 @@ internal sealed class BackupScrubber(BackupContext node)
         }
     }
 
+    /// <summary>Reads the damaged extents again, so that a repair takes effect at once. It may overlap a background run.</summary>
+    public async Task RecheckAsync(BackupArchive archive)
+    {
+        foreach (var pack in PacksOf(CopyFindings()))
+            await ReadPackAsync(archive, pack);
+    }
+
     /// <summary>Starts a background run if a slice or a retry is due.</summary>
     public void StartIfDue(BackupEpoch epoch, PointRetention retention)
     {
@@ -117,9 +124,7 @@ internal sealed class BackupScrubber(BackupContext node)
                 topics.Add(copy.Topic);
         }
 
-        Dictionary<ExtentId, Extent> extents;
-        lock (_lock)
-            extents = new(_corrupt);
+        var extents = CopyFindings();
         foreach (var topic in topics)
         {
             // Maintenance reports unreadable indexes, which appear here as gaps without bytes.
@@ -130,8 +135,8 @@ internal sealed class BackupScrubber(BackupContext node)
             }
         }
 
-        foreach (var pack in extents.GroupBy(one => (one.Key.TopicId, one.Key.Pack), one => one.Value))
-            _unread.Enqueue((pack.Key.TopicId, [.. pack.OrderBy(extent => extent.Position)]));
+        foreach (var pack in PacksOf(extents))
+            _unread.Enqueue(pack);
         _slice = (number, _runStartMs);
 
         bool IsInSlice(string pack) => Crc32C.Compute(Encoding.UTF8.GetBytes(pack)) % SliceCount == number % SliceCount;
@@ -147,8 +152,7 @@ internal sealed class BackupScrubber(BackupContext node)
             await _pacer.PayAsync(pack.Extents.Sum(extent => extent.LengthBytes), node.Stopping);
             try
             {
-                await foreach (var loaded in new ExtentReader(epoch.Archive, pack.TopicId, node.Memory).ReadAsync(pack.Extents))
-                    Record(ExtentId.Of(pack.TopicId, loaded.Extent), loaded);
+                await ReadPackAsync(epoch.Archive, pack);
             }
             catch (IOException e)
             {
@@ -158,6 +162,23 @@ internal sealed class BackupScrubber(BackupContext node)
         }
 
         return failures.LastOrDefault();
+    }
+
+    private async Task ReadPackAsync(BackupArchive archive, (Uuid TopicId, List<Extent> Extents) pack)
+    {
+        await foreach (var loaded in new ExtentReader(archive, pack.TopicId, node.Memory).ReadAsync(pack.Extents))
+            Record(ExtentId.Of(pack.TopicId, loaded.Extent), loaded);
+    }
+
+    private static IEnumerable<(Uuid TopicId, List<Extent> Extents)> PacksOf(Dictionary<ExtentId, Extent> extents) =>
+        extents
+            .GroupBy(one => (one.Key.TopicId, one.Key.Pack), one => one.Value)
+            .Select(pack => (pack.Key.TopicId, pack.OrderBy(extent => extent.Position).ToList()));
+
+    private Dictionary<ExtentId, Extent> CopyFindings()
+    {
+        lock (_lock)
+            return new(_corrupt);
     }
 
     private void Record(ExtentId id, LoadedExtent loaded)
