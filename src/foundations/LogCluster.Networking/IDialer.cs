@@ -71,4 +71,7 @@ public sealed class LoginException(string message, Exception? cause = null) : IO
 {
     /// <summary>The user name of a failed password attempt, and whether that user exists; null for other failures.</summary>
     public (string User, bool IsKnown)? Guess { get; init; }
+
+    /// <summary>Whether the peer closed the connection during the handshake, as a load balancer without a live server also does.</summary>
+    public bool IsUnanswered { get; init; }
 }

@@ -112,6 +112,19 @@ public sealed class CommandSafetyTests
         );
 
     [Fact]
+    public void Production_follows_a_drill_only_with_force() =>
+        ClusterPair.Run(
+            async (east, west) =>
+            {
+                await FollowFilledAsync(east, west);
+                await west.AwaitPromotionAsync(await west.ExecuteAsync(new() { Command = StandbyCommand.Failover, IsDrill = true }));
+                await east.ExpectRejectionAsync(new() { Source = StandbyOperations.AddressOf(west) }, "promoted in a drill");
+                await east.FillAsync(5, 8);
+                await east.FollowAsync(west, new() { Force = true });
+            }
+        );
+
+    [Fact]
     public void A_drill_ends_although_the_nodes_have_created_topics() =>
         ClusterPair.Run(
             async (east, west) =>

@@ -6,6 +6,30 @@ public sealed class SecuredStandbyTests(SecuredNode source) : IClassFixture<Secu
 
     [Fact]
     [Trait("Category", "Slow")]
+    public async Task A_load_balancer_without_a_live_source_does_not_prevent_a_fencing_failover()
+    {
+        var (address, trust) = ($"127.0.0.1:{Ports.Free()}", source.Authority.Trust);
+        await using var primary = BrokerProcess.Create([
+            $"listeners=SSL://{address}",
+            source.Authority.Store("primary", source.Authority.Issue("CN=127.0.0.1")),
+            trust,
+        ]);
+        await primary.Launch();
+        await using var standby = await BrokerProcess.StartAsync();
+        var properties = source.Authority.Write("balanced.properties", "security.protocol=SSL", trust);
+        await RunAsync("start", address, "--source-config", properties, "--without-users", "--execute");
+        await RunAsync("status", "--wait", "1m");
+
+        await primary.KillAsync();
+        using var balancer = await Balancer.ForwardAsync((address, $"127.0.0.1:{Ports.Free()}"));
+        Assert.Contains("The failover fences the source", await RunAsync("failover"), StringComparison.Ordinal);
+
+        Task<string> RunAsync(params string[] words) =>
+            new Tool(Executables.Logctl, ["standby", .. words, "-b", standby.Bootstrap]).WithErrorsInOutput().OutputAsync();
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
     public async Task A_standby_follows_over_TLS_and_SASL_with_credentials_that_are_rotated_and_never_shown()
     {
         await using var standby = await BrokerProcess.StartAsync();

@@ -89,6 +89,7 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
         {
             RequestId = request.RequestId,
             MayBeDrill = isSourceWritable || request.IsDrill,
+            IsDrill = request.IsDrill,
             OffsetGap = request.OffsetGap,
             Problems = Promotion.Extend([], Promotion.Explain(blocked)),
         };

@@ -193,12 +193,15 @@ internal sealed class StartCommand(StandbyContext node, StandbyState state, Stan
     private async Task CheckDirectionAsync(SourceCluster source, IndexedPoint point, List<TopicImage> adopted)
     {
         var image = node.Image;
-        var newer = adopted.FindAll(topic =>
-            !image.IsFenced(topic.Name)
-            && point.Find(topic.Name) is { } saved
-            && RejoinPlanner.AreRelated(topic, saved, image)
-            && TopicCopy.Of(topic.Name, image)?.Timeline > saved.Timeline
+        var unfenced = adopted.FindAll(topic =>
+            !image.IsFenced(topic.Name) && point.Find(topic.Name) is { } saved && RejoinPlanner.AreRelated(topic, saved, image)
         );
+        var newer = unfenced.FindAll(topic => TopicCopy.Of(topic.Name, image)?.Timeline > point.Find(topic.Name)!.Timeline);
+        if (point.Sync.IsOfDrill && unfenced.Count > newer.Count && !request.Force)
+            throw new PermanentFailureException(
+                $"{request.Source} was promoted in a drill, so this cluster still seems to be the primary; "
+                    + "to end the drill, run the command in the other cluster; to discard this cluster's newer records, add --force"
+            );
         if (newer is [] || request.Force || (state is { Promotion.MayBeDrill: true } && await source.IsWritableAsync()))
             return;
         throw new PermanentFailureException(

@@ -77,6 +77,9 @@ internal sealed class SourceClient : IDisposable
     /// <summary>Moves on to another broker, because the current one may be down or have stale metadata.</summary>
     public void Rotate() => _rotation++;
 
+    /// <summary>Returns whether a failure shows that the source is running, but that TLS or authentication has failed.</summary>
+    public static bool IsRejection(Exception failure) => failure is LoginException { IsUnanswered: false };
+
     /// <summary>Returns the address of a broker that an earlier Metadata response has listed; null if none has.</summary>
     public PeerAddress? AddressOf(int broker) => _brokers.TryGetValue(broker, out var address) ? address : null;
 
@@ -89,7 +92,7 @@ internal sealed class SourceClient : IDisposable
             {
                 return await DescribeAsync(AnyBroker, topics);
             }
-            catch (Exception e) when (e.IsTransient() && e is not LoginException)
+            catch (Exception e) when (e.IsTransient() && !IsRejection(e))
             {
                 Rotate();
             }

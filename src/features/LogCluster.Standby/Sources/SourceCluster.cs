@@ -108,7 +108,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
             {
                 return await client.VersionsOfAsync(client.AnyBroker);
             }
-            catch (Exception e) when (e.IsTransient() && left > 0 && e is not LoginException)
+            catch (Exception e) when (e.IsTransient() && left > 0 && !SourceClient.IsRejection(e))
             {
                 client.Rotate();
             }
@@ -128,7 +128,7 @@ internal sealed class SourceCluster(StandbyContext node, SourceClient client)
         }
         catch (Exception e) when (e.IsTransient() || e.IsPermanent())
         {
-            return hasResponded || e is LoginException;
+            return hasResponded || SourceClient.IsRejection(e);
         }
     }
 }

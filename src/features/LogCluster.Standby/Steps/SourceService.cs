@@ -137,6 +137,7 @@ internal sealed class SourceService(StandbyContext node)
                 }),
             ],
             FencedBy = isFenced ? state.Generation : Uuid.Zero,
+            IsOfDrill = state.Promotion is { IsDrill: true },
             Credentials = request.WithUsers ? CredentialsFor(context, image) : [],
             InternalTopicIds = [.. image.Topics.Values.Where(topic => SystemTopic.IsInternalName(topic.Name)).Select(topic => topic.Id)],
         };

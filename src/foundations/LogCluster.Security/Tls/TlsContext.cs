@@ -108,7 +108,10 @@ public sealed class TlsContext
         catch (Exception e) when (e is IOException || IsRefusal(e))
         {
             var reason = e is IOException ? "It closed the connection, as a listener without TLS does." : e.GetBaseException().Message;
-            throw new LoginException($"No TLS with {server}: {check.Fault ?? reason}", e);
+            throw new LoginException($"No TLS with {server}: {check.Fault ?? reason}", e)
+            {
+                IsUnanswered = e is IOException && check.Fault is null,
+            };
         }
     }
 
