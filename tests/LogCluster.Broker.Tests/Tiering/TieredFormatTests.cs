@@ -154,17 +154,23 @@ public sealed class TieredFormatTests
                 .State;
     }
 
+    private static byte[] CompressFrame(byte[] chunk)
+    {
+        var frame = new byte[ZstandardEncoder.GetMaxCompressedLength(chunk.Length)];
+        Assert.True(ZstandardEncoder.TryCompress(chunk, frame, out var length));
+        return frame[..length];
+    }
+
     private static void Compress(SortedDictionary<string, byte[]> objects, RemoteSegment segment)
     {
-        using var zstd = new ZstdSharp.Compressor();
-        var chunks = objects[Keys.Of(segment, SegmentKeys.Log)].Chunk(262_144).Select(chunk => zstd.Wrap(chunk).ToArray()).ToList();
+        var chunks = objects[Keys.Of(segment, SegmentKeys.Log)].Chunk(262_144).Select(CompressFrame).ToList();
         var smallest = chunks.SkipLast(1).Min(chunk => chunk.Length);
         var differences = chunks.SkipLast(1).SelectMany(chunk => BytesOf(chunk.Length - smallest)[1..]);
         byte[] sizes = [.. BytesOf(chunks.Count), .. BytesOf(smallest), 3, .. differences, .. BytesOf(chunks[^1].Length)];
         var manifest = JsonNode.Parse(objects[Keys.Of(segment, SegmentKeys.Manifest)])!;
         manifest["compression"] = true;
         manifest["chunkIndex"]!["type"] = "variable";
-        manifest["chunkIndex"]!["transformedChunks"] = Convert.ToBase64String(zstd.Wrap(sizes));
+        manifest["chunkIndex"]!["transformedChunks"] = Convert.ToBase64String(CompressFrame(sizes));
         objects[Keys.Of(segment, SegmentKeys.Manifest)] = Encoding.UTF8.GetBytes(manifest.ToJsonString());
         objects[Keys.Of(segment, SegmentKeys.Log)] = [.. chunks.SelectMany(chunk => chunk)];
 

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
+using System.Security.Cryptography.Pkcs;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.RegularExpressions;
 using LogCluster.Security.Settings;
-using Org.BouncyCastle.Asn1.Misc;
 using Org.BouncyCastle.Pkcs;
 using Org.BouncyCastle.Security;
 
@@ -17,6 +17,7 @@ internal sealed partial class CertificateStores
 {
     private const string KeyStore = "ssl.keystore";
     private const string TrustStore = "ssl.truststore";
+    private const string JavaTrustedKeyUsage = "2.16.840.1.113894.746875.1.1";
 
     private readonly SecuritySettings _settings;
     private readonly byte[]? _own;
@@ -130,14 +131,17 @@ internal sealed partial class CertificateStores
         var all = X509CertificateLoader.LoadPkcs12Collection(content, password, loaderLimits: limits);
         if (withKey || !all.Any(certificate => certificate.HasPrivateKey))
             return all;
-        // The issuers in the chain of a key are not trusted. Only an attribute, which .NET hides, tells trusted entries from them.
-        var store = new Pkcs12StoreBuilder().Build();
-        using var stream = new MemoryStream(content);
-        store.Load(stream, (password ?? "").ToCharArray());
-        var marked = store
-            .Aliases.Select(store.GetCertificate)
-            .Where(entry => entry?[MiscObjectIdentifiers.id_oracle_pkcs12_trusted_key_usage] is not null)
-            .Select(entry => X509CertificateLoader.LoadCertificate(entry.Certificate.GetEncoded()));
+        // The issuers in the chain of a key are not trusted. Only an attribute, which the loader hides, tells trusted entries from them.
+        var store = Pkcs12Info.Decode(content, out _);
+        // PKCS12 derives different keys from an absent and an empty password.
+        var lacksPassword = store.IntegrityMode == Pkcs12IntegrityMode.Password && store.VerifyMac(password: (string?)null);
+        foreach (var safe in store.AuthenticatedSafe.Where(safe => safe.ConfidentialityMode == Pkcs12ConfidentialityMode.Password))
+            safe.Decrypt(lacksPassword ? null : password ?? "");
+        var marked =
+            from safe in store.AuthenticatedSafe
+            from bag in safe.GetBags().OfType<Pkcs12CertBag>()
+            where bag.Attributes.Cast<CryptographicAttributeObject>().Any(attribute => attribute.Oid.Value == JavaTrustedKeyUsage)
+            select bag.GetCertificate();
         return [.. all.Where(certificate => certificate.HasPrivateKey), .. marked];
     }
 
