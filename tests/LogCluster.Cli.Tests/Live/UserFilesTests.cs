@@ -59,6 +59,7 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
     [InlineData("audit,orders,0,1\n", "has no offsets of group billing, only of audit")]
     [InlineData("topic,partition,offset\norders,0,1.2E+12\n", "line 2: expected topic,partition,offset")]
     [InlineData("orders,0,1\naudit,orders,1,1\n", "line 2: expected topic,partition,offset")]
+    [InlineData("group id,topic,partition,offset\naudit,orders,0,1\n", "the column \"group id\" is unknown")]
     [InlineData("orders,0,1\norders,0,2\n", "line 2: partition 0 of orders occurs twice")]
     [InlineData("\"orders,0,1\n", "line 1: a quotation mark is not closed")]
     public async Task An_invalid_offsets_file_is_explained(string content, string reason) =>

@@ -24,6 +24,9 @@ internal static class OffsetsFile
             if (columns is null && ColumnNames[1..].All(name => cells.Contains(name, StringComparer.OrdinalIgnoreCase)))
             {
                 columns = Array.ConvertAll(cells, name => name.ToLowerInvariant());
+                // It may be the group column under another name.
+                if (columns.Except([.. ColumnNames, ""], StringComparer.Ordinal).FirstOrDefault() is { } unknown)
+                    throw new LogctlException($"{path}: the column \"{unknown}\" is unknown. Use {string.Join(", ", ColumnNames)}.");
                 continue;
             }
 
