@@ -5,6 +5,7 @@ import { Consumer, stringDeserializers } from '@platformatic/kafka'
 const [bootstrap, topic, groupId, groupProtocol = 'classic'] = process.argv.slice(2)
 const PAUSE_MS = 500
 let stopping = false
+let assignedGeneration
 const next = new Map()
 // Its version 1 of the assignor lacks the owned partitions, and members on librdkafka 2.0 then give it nothing.
 const classic = { sessionTimeout: 10000, rebalanceTimeout: 20000, heartbeatInterval: 1000, protocols: [{ name: 'roundrobin', version: 0 }] }
@@ -20,7 +21,9 @@ async function nextOf(consumer, partition) {
     next.set(partition, { generation, offset: offset < 0n ? 0n : offset })
   }
   const isOwned = consumer.assignments?.some(assignment => assignment.topic === topic && assignment.partitions.includes(partition))
-  return isOwned ? next.get(partition).offset : undefined
+  // Between JoinGroup and SyncGroup, the client would commit its former partitions with the new generation, which brokers accept.
+  const isAssigned = generation === generationOf(consumer) && (groupProtocol !== 'classic' || generation === assignedGeneration)
+  return isOwned && isAssigned ? next.get(partition).offset : undefined
 }
 
 async function isCommitted(message) {
@@ -49,6 +52,7 @@ async function run() {
     consumer.close(true).then(() => process.exit(0), () => process.exit(0))
   }
   process.once('SIGTERM', stop)
+  consumer.on('consumer:group:join', ({ generationId }) => { assignedGeneration = generationId })
   try {
     const stream = await consumer.consume({ topics: [topic], autocommit: false, mode: 'committed', fallbackMode: 'earliest', maxWaitTime: 500 })
     // Without retries, the client sends all further heartbeats to the coordinator that has failed.
@@ -58,7 +62,7 @@ async function run() {
       if (offset !== await nextOf(consumer, partition)) continue
       console.log(`${Date.now()} R ${partition} ${offset} ${value}`)
       if (!await isCommitted(message)) continue
-      next.set(partition, { generation: generationOf(consumer), offset: offset + 1n })
+      next.get(partition).offset = offset + 1n
       console.log(`${Date.now()} C ${partition} ${offset + 1n}`)
     }
   } finally {
