@@ -42,6 +42,7 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
     [Theory]
     [InlineData("topic,partition,offset\nTOPIC,1,2\n")]
     [InlineData("\uFEFFTopic;Partition;Offset\r\nTOPIC;1;2\r\n;;\r\n")]
+    [InlineData("topic,partition,offset,\nTOPIC,1,2,\n")]
     [InlineData("offset\ttopic\tpartition\n2\tTOPIC\t1")]
     [InlineData("# saved on Monday\n\"TOPIC\", 1, 2\n")]
     [InlineData("audit,TOPIC,0,1\nGROUP,TOPIC,1,2\n\"a,b\",TOPIC,1,1\n\n")]
@@ -60,6 +61,9 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
     [InlineData("topic,partition,offset\norders,0,1.2E+12\n", "line 2: expected topic,partition,offset")]
     [InlineData("orders,0,1\naudit,orders,1,1\n", "line 2: expected topic,partition,offset")]
     [InlineData("group id,topic,partition,offset\naudit,orders,0,1\n", "the column \"group id\" is unknown")]
+    [InlineData("topic,partition,offset,offset\norders,0,1,2\n", "the column \"offset\" is unknown or repeated")]
+    [InlineData("billing,orders,0,1\n,orders,1,1\n", "line 2: a cell is empty")]
+    [InlineData(",topic,partition,offset\naudit,orders,0,1\n", "line 2: a cell is empty, or its column has no name")]
     [InlineData("orders,0,1\norders,0,2\n", "line 2: partition 0 of orders occurs twice")]
     [InlineData("\"orders,0,1\n", "line 1: a quotation mark is not closed")]
     public async Task An_invalid_offsets_file_is_explained(string content, string reason) =>

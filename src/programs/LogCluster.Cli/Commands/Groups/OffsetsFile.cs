@@ -23,10 +23,7 @@ internal static class OffsetsFile
         {
             if (columns is null && ColumnNames[1..].All(name => cells.Contains(name, StringComparer.OrdinalIgnoreCase)))
             {
-                columns = Array.ConvertAll(cells, name => name.ToLowerInvariant());
-                // It may be the group column under another name.
-                if (columns.Except([.. ColumnNames, ""], StringComparer.Ordinal).FirstOrDefault() is { } unknown)
-                    throw new LogctlException($"{path}: the column \"{unknown}\" is unknown. Use {string.Join(", ", ColumnNames)}.");
+                columns = ParseHeader(path, cells);
                 continue;
             }
 
@@ -38,6 +35,8 @@ internal static class OffsetsFile
                 throw new LogctlException(
                     $"{path}, line {line}: expected {string.Join(',', columns)}, with whole numbers in plain digits."
                 );
+            if (columns.Zip(cells).Any(one => (one.First.Length == 0) != (one.Second.Length == 0)))
+                throw new LogctlException($"{path}, line {line}: a cell is empty, or its column has no name.");
             if (columns.Contains("group") && Cell("group") != group)
                 otherGroups.Add(Cell("group"));
             else if (!offsets.TryAdd(new TopicPartition(Cell("topic"), partition), offset))
@@ -52,6 +51,19 @@ internal static class OffsetsFile
                 $"{path} has no offsets of group {group}, only of {Excerpt.OfNames([.. otherGroups])}. "
                     + "To copy the offsets of another group, keep its rows and delete the group column."
             );
+    }
+
+    /// <summary>Returns the lowercase column names. An unknown column is rejected, because it may contain the groups.</summary>
+    private static string[] ParseHeader(string path, string[] cells)
+    {
+        var columns = Array.ConvertAll(cells, name => name.ToLowerInvariant());
+        foreach (var (name, count) in columns.Where(name => name.Length > 0).CountBy(name => name, StringComparer.Ordinal))
+        {
+            if (count > 1 || !ColumnNames.Contains(name))
+                throw new LogctlException($"{path}: the column \"{name}\" is unknown or repeated. Use {string.Join(", ", ColumnNames)}.");
+        }
+
+        return columns;
     }
 
     /// <summary>Returns the rows that are neither empty nor comments, with their line numbers. No name contains a line break.</summary>
