@@ -77,6 +77,15 @@ public sealed class InjectedNodeBugTests
         );
 
     [Theory]
+    [InlineData("__consumer_offsets")]
+    [InlineData("__transaction_state")]
+    public void A_listing_that_misses_a_moving_coordinator_is_caught(string topic) =>
+        AssertFails<XunitException>(
+            probe => probe with { Injected = [new GatewayFailpoints { RejectsPartialListings = false }, .. probe.Injected] },
+            () => new GatewayFaultTests().A_successful_listing_is_complete_while_coordinators_move(topic)
+        );
+
+    [Theory]
     [InlineData("shutdown")]
     [InlineData("election")]
     [InlineData("reassignment")]

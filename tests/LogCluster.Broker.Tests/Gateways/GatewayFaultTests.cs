@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Net;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 
 namespace LogCluster.Broker.Tests.Gateways;
@@ -263,6 +264,53 @@ public sealed class GatewayFaultTests
             },
             ("offsets.topic.replication.factor", "1")
         );
+
+    [Theory]
+    [InlineData("__consumer_offsets")]
+    [InlineData("__transaction_state")]
+    public void A_successful_listing_is_complete_while_coordinators_move(string topic) =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(new FindCoordinatorRequest { Key = "g" }, 1);
+                await client.CallAsync(new FindCoordinatorRequest { Key = "id", KeyType = 1 }, 1);
+                await cluster.PassAsync(2);
+                await client.CommitAsync("g", Topic, (0, 0));
+                await client.CallAsync(new InitProducerIdRequest { TransactionalId = "id", TransactionTimeoutMs = 60_000 }, 1);
+                cluster.World.Links.Quality = new LinkQuality(1, 20, LossPercent: 0);
+
+                var (moving, counts) = (MoveLeaderAsync(cluster, topic), new List<int>());
+                while (!moving.IsCompleted)
+                {
+                    if (await client.CallAsync(new ListGroupsRequest(), 0) is { ErrorCode: ErrorCode.None } groups)
+                        counts.Add(groups.Groups.Count);
+                    if (await client.CallAsync(new ListTransactionsRequest(), 0) is { ErrorCode: ErrorCode.None } transactions)
+                        counts.Add(transactions.TransactionStates.Count);
+                }
+
+                await moving;
+                Assert.Equal([1], counts.Distinct());
+            },
+            ("offsets.topic.num.partitions", "1"),
+            ("transaction.state.log.num.partitions", "1")
+        );
+
+    private static async Task MoveLeaderAsync(TestCluster cluster, string topic)
+    {
+        using var admin = await cluster.ConnectAsync(1);
+        for (var round = 0; round < 60; round++)
+        {
+            List<int> replicas = [.. Enumerable.Range(round, 3).Select(index => 1 + (index % 3))];
+            var move = new AlterPartitionReassignmentsRequest
+            {
+                TimeoutMs = 5_000,
+                Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, Replicas = replicas }] }],
+            };
+            await admin.CallAsync(move, 0);
+            await admin.CallAsync(new ElectLeadersRequest { TopicPartitions = null, TimeoutMs = 5_000 }, 2);
+            await cluster.PassAsync(0.3);
+        }
+    }
 
     [Fact]
     public void Listings_fail_while_a_coordinator_partition_is_offline() =>

@@ -11,6 +11,9 @@ namespace LogCluster.KafkaApi.Gateway;
 /// <summary>Routes broker-scoped requests: listings that are merged from all brokers, and broker configuration.</summary>
 internal static class BrokerRoutes
 {
+    /// <summary>The first ListGroups version with tagged fields.</summary>
+    private const short TaggedListGroupsVersion = 3;
+
     private static readonly string GatewayName = GatewaySettings.BrokerId.ToString(CultureInfo.InvariantCulture);
     private static readonly Fault Lost = new(ErrorCode.RequestTimedOut, "The gateway cannot reach this broker.");
     private static readonly Fault NoSingleBroker = new(
@@ -33,9 +36,17 @@ internal static class BrokerRoutes
     {
         if (HasOfflinePartition(SystemTopic.Offsets, call.Image) && call.Node.Failpoints.RejectsPartialListings)
             return new() { ErrorCode = ErrorCode.CoordinatorNotAvailable };
+        call.Request.WantsPartitions = true;
         var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
+        parts.ForEach(part => part.VersionMin = TaggedListGroupsVersion);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Groups);
+        if (
+            response.ErrorCode == ErrorCode.None
+            && HasGap(SystemTopic.Offsets, call.Node, responses.ConvertAll(one => one.ListedPartitions))
+        )
+            return new() { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+        response.ListedPartitions = null;
         response.Groups = [.. response.Groups.DistinctBy(one => one.GroupId, StringComparer.Ordinal)];
         return response;
     }
@@ -46,9 +57,16 @@ internal static class BrokerRoutes
     {
         if (HasOfflinePartition(SystemTopic.Transactions, call.Image))
             return new() { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+        call.Request.WantsPartitions = true;
         var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.TransactionStates);
+        if (
+            response.ErrorCode == ErrorCode.None
+            && HasGap(SystemTopic.Transactions, call.Node, responses.ConvertAll(one => one.ListedPartitions))
+        )
+            return new() { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+        response.ListedPartitions = null;
         // The Java admin client retries this API only after COORDINATOR_LOAD_IN_PROGRESS.
         if (response.ErrorCode == ErrorCode.CoordinatorNotAvailable)
             response.ErrorCode = ErrorCode.CoordinatorLoadInProgress;
@@ -62,6 +80,15 @@ internal static class BrokerRoutes
     /// </summary>
     private static bool HasOfflinePartition(SystemTopic topic, MetadataImage image) =>
         image.FindTopic(topic.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;
+
+    /// <summary>
+    /// Returns whether the brokers' listings omit a partition. While a coordinator moves, its former leader may have resigned before its
+    /// successor knows of the election. A broker that does not report its partitions is trusted.
+    /// </summary>
+    private static bool HasGap(SystemTopic topic, GatewayNode node, List<List<int>?> listed) =>
+        node.Failpoints.RejectsPartialListings
+        && !listed.Contains(null)
+        && listed.SelectMany(partitions => partitions!).Distinct().Count() < node.Metadata.Current.FindTopic(topic.Name)?.Partitions.Count;
 
     /// <summary>
     /// Merges the log directories of all brokers. Each path is prefixed with its broker id, because clients index directories by path.

@@ -114,7 +114,8 @@ internal sealed class SplitCall<TRequest, TResponse>(
         // The gateway never retries: a second copy could duplicate or reorder records.
         Invariant.Check(part is { Link: not null, IsForwarded: false });
         part.IsForwarded = true;
-        var sending = part.Link.SendAsync(part.Request, context.Version, context.ClientId, request is not ProduceRequest { Acks: 0 });
+        var version = Math.Max(context.Version, part.VersionMin);
+        var sending = part.Link.SendAsync(part.Request, version, context.ClientId, request is not ProduceRequest { Acks: 0 });
         _responses.Add(ResponseAsync());
         return sending;
 
@@ -217,6 +218,9 @@ internal sealed class Part<TRequest, TResponse>(UpstreamConnection? link, TReque
     public UpstreamConnection? Link => link;
 
     public TRequest Request => request;
+
+    /// <summary>The lowest API version in which the part is forwarded, even if the client uses an older one.</summary>
+    public short VersionMin { get; set; }
 
     public bool IsForwarded { get; set; }
 

@@ -458,11 +458,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     internal bool MayBeDeposed(string groupId) => _shards.Find(groupId)?.Log.MayBeDeposed == true;
 
     /// <summary>Lists the ids of the matching groups in all shards of this node.</summary>
-    internal Task<(ErrorCode Error, List<string> Groups)> ListAsync(Func<GroupEntry, bool> matches) =>
-        _shards.ListAsync<string>(
+    internal async Task<(ErrorCode Error, List<string> Groups)> ListAsync(Func<GroupEntry, bool> matches)
+    {
+        var (error, groups, _) = await _shards.ListAsync<string>(
             machine => (ErrorCode.None, machine.Table.All.Where(matches).Select(entry => entry.Id).ToList()),
             settings.CommitTimeout
         );
+        return (error, groups);
+    }
 
     /// <summary>
     /// Returns the topics for which group members on this node may cache positions; null if a shard is not ready. RocketMQ consumers are
@@ -470,7 +473,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// </summary>
     public async Task<HashSet<string>?> FindSubscribedTopicsAsync(TimeSpan timeout)
     {
-        var (error, topics) = await _shards.ListAsync<string>(
+        var (error, topics, _) = await _shards.ListAsync<string>(
             machine =>
             {
                 var running = machine.Table.All.Where(entry => entry.Group is { IsEmpty: false } and not ClassicGroup { IsRocketMq: true });
@@ -550,9 +553,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
     {
-        var (error, groups) = await _shards.ListAsync(machine => machine.List(request), settings.CommitTimeout);
+        var (error, groups, partitions) = await _shards.ListAsync(machine => machine.List(request), settings.CommitTimeout);
         groups.Sort((left, right) => string.CompareOrdinal(left.GroupId, right.GroupId));
-        return new ListGroupsResponse { ErrorCode = error, Groups = groups };
+        return new ListGroupsResponse
+        {
+            ErrorCode = error,
+            Groups = groups,
+            ListedPartitions = request.WantsPartitions ? partitions : null,
+        };
     }
 
     /// <summary>

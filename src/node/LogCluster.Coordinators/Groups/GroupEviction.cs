@@ -71,7 +71,7 @@ internal sealed class GroupEviction(
         var isFutile = true;
         try
         {
-            var (_, idle) = await shards.ListAsync(machine => machine.ListIdle(), settings.CommitTimeout);
+            var (_, idle, _) = await shards.ListAsync(machine => machine.ListIdle(), settings.CommitTimeout);
             var (selected, excess) = (new List<string>(), ExcessOf(pool, TargetPercent));
             foreach (var group in idle.OrderBy(RankOf).ThenByDescending(group => group.IdleMs).TakeWhile(_ => excess > 0))
             {

@@ -137,23 +137,29 @@ public sealed class CoordinatorShards<TMachine>(
         }
     }
 
-    /// <summary>Collects a list from every shard. If one shard is not ready, the result is its error.</summary>
-    public async Task<(ErrorCode Error, List<T> Items)> ListAsync<T>(Func<TMachine, Decision<(ErrorCode, List<T>)>> list, TimeSpan timeout)
+    /// <summary>Collects a list from every shard, and names their partitions. If one shard is not ready, the result is its error.</summary>
+    public async Task<(ErrorCode Error, List<T> Items, List<int> Partitions)> ListAsync<T>(
+        Func<TMachine, Decision<(ErrorCode, List<T>)>> list,
+        TimeSpan timeout
+    )
     {
         var running = Partitions
-            .Select(index => RunAsync(index, (machine, _) => list(machine), error => (error, []), timeout, mayWrite: false))
+            .Select(index => (index, RunAsync(index, (machine, _) => list(machine), error => (error, []), timeout, mayWrite: false)))
             .ToList();
-        var items = new List<T>();
-        foreach (var task in running)
+        var (items, partitions) = (new List<T>(), new List<int>());
+        foreach (var (index, task) in running)
         {
             var (error, found) = await task;
             // The items of a shard that has just moved are listed by its new node.
-            if (error is not ErrorCode.None and not ErrorCode.NotCoordinator)
-                return (error, []);
+            if (error == ErrorCode.NotCoordinator)
+                continue;
+            if (error != ErrorCode.None)
+                return (error, [], []);
             items.AddRange(found);
+            partitions.Add(index);
         }
 
-        return (ErrorCode.None, items);
+        return (ErrorCode.None, items, partitions);
     }
 
     /// <summary>

@@ -300,13 +300,18 @@ public sealed class TransactionCoordinator : ICoordinator
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
-        var (error, states) = await _shards.ListAsync(machine => machine.List(filter), _settings.CommitTimeout);
+        var (error, states, partitions) = await _shards.ListAsync(machine => machine.List(filter), _settings.CommitTimeout);
         if (error != ErrorCode.None)
             return new ListTransactionsResponse { ErrorCode = error };
         if (!await filter.TryApplyPatternAsync(states, _patternLock))
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         states.Sort((left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
-        return new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates, TransactionStates = states };
+        return new ListTransactionsResponse
+        {
+            UnknownStateFilters = filter.UnknownStates,
+            TransactionStates = states,
+            ListedPartitions = request.WantsPartitions ? partitions : null,
+        };
     }
 
     /// <summary>
