@@ -163,7 +163,9 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
     {
         if (reader[keyword].Count == 0 || writer.Exists(rule => AreSame(reader, rule, keyword, [])))
             return null;
-        var near = reader[keyword].Values.Where(choice => !AreDisjoint(writer, [choice], kind, looksInside: true)).ToList();
+        var near = CandidatesOf(reader, keyword, writer, kind)
+            .Where(choice => !AreDisjoint(writer, [choice], kind, looksInside: true))
+            .ToList();
         if (near.Count > 1 && keyword == "oneOf")
             return new(
                 place,
@@ -175,6 +177,14 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
             ? null
             : conflicts.FirstOrDefault()
                 ?? new(place, $"the reader's {keyword} has no choice for the writer's {JsonRule.WordsOf(kind)}", Loosen);
+    }
+
+    /// <summary>Returns the reader's branches, without those that reject every value of the writer's discriminator.</summary>
+    private IEnumerable<JsonRule> CandidatesOf(JsonRule reader, string keyword, List<JsonRule> writer, JsonKinds kind)
+    {
+        if (kind != JsonKinds.Object || reader.ChoicesOf(keyword) is not { Discriminator: { } name } choices)
+            return reader[keyword].Values;
+        return ValuesOf(RulesOf(writer, name))?.Take(2).ToList() is [var constant] ? choices.Select(constant) : reader[keyword].Values;
     }
 
     /// <summary>Returns true only if no value of the given JSON kinds can satisfy both sets of rules.</summary>

@@ -10,6 +10,9 @@ internal sealed class JsonRule
 {
     private static readonly OrderedDictionary<string, JsonRule> NoParts = new(StringComparer.Ordinal);
 
+    private JsonChoices? _anyOf;
+    private JsonChoices? _oneOf;
+
     public static JsonRule Anything { get; } = new();
 
     public JsonKinds Kinds { get; set; } = JsonKinds.All;
@@ -68,6 +71,10 @@ internal sealed class JsonRule
     public static string WordsOf(JsonKinds kinds) => kinds.ToString().ToLowerInvariant().Replace(",", " or", StringComparison.Ordinal);
 
     public JsonRule? One(string keyword) => this[keyword].TryGetValue("", out var part) ? part : null;
+
+    /// <summary>Returns the index of a non-empty <c>anyOf</c> or <c>oneOf</c>. Call it only after parsing.</summary>
+    public JsonChoices ChoicesOf(string keyword) =>
+        keyword == "oneOf" ? _oneOf ??= new(this[keyword].Values) : _anyOf ??= new(this[keyword].Values);
 
     public JsonRule? ItemAt(int index) => index < this["prefixItems"].Count ? this["prefixItems"].GetAt(index).Value : One("items");
 

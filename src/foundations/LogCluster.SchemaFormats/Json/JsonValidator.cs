@@ -123,7 +123,22 @@ internal sealed class JsonValidator(WorkBudget workBudget)
         var (ofThen, ofElse) = (FaultOfAll(rule["then"].Values, value, seen), FaultOfAll(rule["else"].Values, value, seen));
         return ofElse is null ? null : ofThen;
 
-        List<bool?> Evaluate(string keyword) => [.. rule[keyword].Values.Select(choice => Fits(choice, value, seen))];
+        List<bool?> Evaluate(string keyword) => [.. CandidatesOf(rule, keyword, value).Select(choice => Fits(choice, value, seen))];
+    }
+
+    /// <summary>Returns the branches of an <c>anyOf</c> or <c>oneOf</c> that a value may match.</summary>
+    private IEnumerable<JsonRule> CandidatesOf(JsonRule rule, string keyword, JsonElement value)
+    {
+        if (rule[keyword].Count < JsonChoices.BranchesMin)
+            return rule[keyword].Values;
+        var (choices, constant) = (rule.ChoicesOf(keyword), value);
+        if (
+            choices.Discriminator is { } name
+            && (value.ValueKind != JsonValueKind.Object || !value.Members().TryGetValue(name, out constant))
+        )
+            return rule[keyword].Values;
+        workBudget.Spend(value.SizeBytes() + (8L * constant.SizeBytes()));
+        return choices.Select(constant);
     }
 
     private IEnumerable<JsonRule> ConjunctsOf(JsonRule rule)

@@ -4,7 +4,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
 /// Checks Protobuf compatibility by the rules of "Updating a message type" in the language guide. Message names must match too, because
-/// deserializers look up classes by name. Single use.
+/// deserializers look up classes by name. A number may only widen, because a reader truncates values silently. Single use.
 /// </summary>
 internal sealed class ProtoEvolution(WorkBudget workBudget)
 {
@@ -36,6 +36,19 @@ internal sealed class ProtoEvolution(WorkBudget workBudget)
             ProtoKind.Sfixed64 => ProtoKind.Fixed64,
             _ => kind,
         };
+
+    /// <summary>Returns whether a type can hold every value of another type with the same wire encoding.</summary>
+    private static bool Holds(ProtoKind reader, ProtoKind writer) =>
+        reader == writer
+        || (writer, reader)
+            is
+                (ProtoKind.Bool, _)
+                or
+                (ProtoKind.Int32 or ProtoKind.Enum, ProtoKind.Int32 or ProtoKind.Enum or ProtoKind.Int64)
+                or
+                (ProtoKind.Uint32, ProtoKind.Uint64 or ProtoKind.Int64)
+                or
+                (ProtoKind.Sint32, ProtoKind.Sint64);
 
     private void Compare(ProtoMessage reader, ProtoMessage writer)
     {
@@ -76,6 +89,8 @@ internal sealed class ProtoEvolution(WorkBudget workBudget)
             FamilyOf(reader.Kind) == FamilyOf(writer.Kind) || (writer.Kind, reader.Kind) is (ProtoKind.String, ProtoKind.Bytes);
         if (!isSameEncoding || (reader.Message?.Name != writer.Message?.Name && !(reader.IsMap && writer.IsMap)))
             Add(place, $"the writer's {writer.TypeText} cannot be read as {reader.TypeText}", NewNumber);
+        else if (writer.IsNumeric && !Holds(reader.Kind, writer.Kind))
+            Add(place, $"the reader's {reader.TypeText} cannot hold every value of the writer's {writer.TypeText}", NewNumber);
         else if (writer is { IsRepeated: true, IsNumeric: true } && !reader.IsRepeated)
             Add(place, "the writer has a list of numbers, and the reader only one", NewNumber);
         else if (reader.Message is { } message)
