@@ -110,6 +110,24 @@ public sealed class PromotedStateTests
     }
 
     [Fact]
+    public void The_backup_of_a_standby_reports_that_it_omits_the_hidden_topics()
+    {
+        using var east = BackedUpCluster.WithBackup(1);
+        using var west = east.Peer(1, ("logcluster.backup.url", "s3://bucket/west"));
+        east.Run(async () =>
+        {
+            await east.CreatePlainAsync();
+            await west.FollowAsync(east);
+            await west.BackUpAsync();
+            Assert.Contains("omits 1 hidden standby topic", Assert.Single((await west.StatusAsync()).Notes), StringComparison.Ordinal);
+
+            await west.PromoteAsync();
+            await west.BackUpAsync();
+            Assert.Empty((await west.StatusAsync()).Notes);
+        });
+    }
+
+    [Fact]
     public void The_exchanges_that_lead_to_an_excluded_queue_remain() =>
         ClusterPair.Run(
             async (east, west) =>

@@ -65,6 +65,7 @@ public sealed class ManagedSourceTests : IAsyncLifetime
         await RunAsync("standby status --wait 1m", 0, "following");
 
         await source.AdministerAsync("acls add shop read topic/secret");
+        await RunAsync("standby switchover --producers-stopped", 1, "secret.*lacks DESCRIBE");
         await Wait.ForAsync(
             () => Logctl(_standby.Bootstrap, "standby status").TryAsync(),
             status => status.ExitCode == 1 && status.Output.Contains("secret", StringComparison.Ordinal)

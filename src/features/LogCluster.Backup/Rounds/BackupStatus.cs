@@ -79,6 +79,10 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         );
         if (point.ExcludedCount > 0)
             notes.Add($"The --include and --exclude patterns omit {Plural.Of(point.ExcludedCount, "topic")} from the backup.");
+        if (image.Topics.Keys.Count(topic => image.IsStandbyCopy(topic) && isVisible(topic)) is > 0 and var hiddenCount)
+            notes.Add(
+                $"The backup omits {Plural.Of(hiddenCount, "hidden standby topic")} until the promotion. Back up the source cluster."
+            );
         return notes;
     }
 

@@ -58,6 +58,10 @@ internal sealed class OperatorCommand(StandbyContext node, StandbyState state, P
             throw new PermanentFailureException($"the standby is not ready. {problem} See logctl standby status");
         using var client = new SourceClient(node, state);
         await client.DescribeAsync(topics: []);
+        // An ACL may have hidden topics since the last sync point.
+        var current = state.IsKafka ? (await new KafkaSnapshot(node, client).TakeAsync(previous: null)).Point.Topics : [];
+        if (current.Find(topic => topic.Problem.Length > 0) is { } unreadable)
+            throw new PermanentFailureException($"{unreadable.Name} cannot be read, because {unreadable.Problem}");
         if (Switchover.DeletedIn(assessment) is [_, ..] deleted)
             report.Notes.Add($"The source has deleted {Excerpt.OfNames(deleted)}, so the switchover deletes the remaining copies.");
         var next = node.NextOf(state, StandbyRole.Switching);

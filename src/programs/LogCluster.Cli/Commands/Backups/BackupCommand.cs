@@ -91,7 +91,7 @@ internal static class BackupCommand
     private static LogctlCommand Status(CommonOptions common) =>
         new LogctlCommand(
             "status",
-            "Show the backup age of each topic, including deleted topics. Exits with 1 if the backup is disabled, late or corrupt.",
+            "Show the backup age of each topic, including deleted topics. Exits with 1 if the backup is off, late, failing or corrupt.",
             "logctl backup status"
         ).WithAction(common, async context =>
         {
@@ -121,7 +121,7 @@ internal static class BackupCommand
                 Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
             status.Notes.ForEach(note => Say(context, note));
             var isDamaged = status.IsDamaged || BackupChecks.FindLost(status) is not null;
-            return status.Address.Length == 0 || status.IsLate || isDamaged ? ExitCode.Failed : ExitCode.Done;
+            return status.Address.Length == 0 || status.IsLate || status.Problem.Length > 0 || isDamaged ? ExitCode.Failed : ExitCode.Done;
         });
 
     private static LogctlCommand Now(CommonOptions common)
@@ -138,6 +138,7 @@ internal static class BackupCommand
                 return;
             var status = await context.Admin.Backups.CopyNowAsync(context.Get(again)!, context.Cancellation);
             Say(context, ReachOf(status));
+            status.Notes.ForEach(note => Say(context, note));
             if (BackupChecks.FindLost(status) is { } lost)
                 throw new LogctlException($"The new restore point is intact, but {FindingText.Of(lost)}");
         });
