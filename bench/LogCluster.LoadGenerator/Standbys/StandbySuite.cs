@@ -108,7 +108,8 @@ internal sealed class StandbySuite(string server, long backlogBytes, int promote
     {
         await source.CreateAsync([Topic], partitionCount);
         await source.UntilLedAsync([Topic], partitionCount);
-        await _target.FollowAsync(source.Bootstrap);
+        // The target may still be starting.
+        await Wait.RetryAsync(() => _target.FollowAsync(source.Bootstrap), e => e is InvalidOperationException);
         return new(source.Bootstrap, Load, number => new(Topic, (int)(number % partitionCount)));
     }
 
