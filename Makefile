@@ -78,7 +78,7 @@ setup-dist:
 setup-clients:
 	@src/packaging/install clients
 
-setup-test: $(NODE_MODULES)
+setup-test: $(NODE_MODULES) tests/setup/azurite/node_modules/.package-lock.json
 	@src/packaging/install all
 	@src/packaging/install minio-server
 	@tests/setup/kafka-classes

@@ -95,13 +95,13 @@ persistence:
   restoreBackup: false
 
 bucket:
-  # Where topics with remote.storage.enable keep their old segments: s3://BUCKET/PREFIX, optionally with ?region=NAME or ?endpoint=URL. Empty for no tiered storage.
+  # Where topics with remote.storage.enable keep their old segments: s3://BUCKET/PREFIX, optionally with ?region=NAME or ?endpoint=URL; or azure://ACCOUNT/CONTAINER/PREFIX. Empty for no tiered storage.
   url: ""
-  # The name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty if the serviceAccount or the machine has a role.
+  # The name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or for Azure AZURE_STORAGE_CONNECTION_STRING. Empty if the serviceAccount or the machine has a role.
   secret: ""
 
 backup:
-  # The backup repository: s3://BUCKET/PREFIX, with the same options and credentials as bucket. Empty disables backups.
+  # The backup repository, with the same address forms and credentials as bucket. Empty disables backups.
   url: ""
   # The maximum backup lag (RPO), in minutes.
   lagMinutes: 5

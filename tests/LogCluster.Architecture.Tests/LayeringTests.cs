@@ -30,7 +30,7 @@ public sealed class LayeringTests
         ["Tiering"] = ["Node"],
         ["SchemaFormats"] = ["Rules"],
         ["SchemaRegistry"] = ["Node", "SchemaFormats"],
-        ["S3"] = ["Storage"],
+        ["CloudStores"] = ["Storage"],
         ["Backup.Format"] = ["Storage", "Protocol"],
         ["Backup"] = ["Backup.Format", "SchemaRegistry", "QueueService"],
         ["Standby"] = ["Backup"],
@@ -39,11 +39,23 @@ public sealed class LayeringTests
         ["Wording"] = ["Admin"],
         ["Http"] = ["Security"],
         ["WebConsole"] = ["Wording", "Http"],
-        ["Server"] = ["Broker", "WebConsole", "S3"],
+        ["Server"] = ["Broker", "WebConsole", "CloudStores"],
         ["Testing"] = ["Broker", "Admin", "Http"],
         ["Aspire.Hosting"] = [],
         ["Admin"] = ["SchemaFormats", "Networking", "Records", "Protocol", "Core"],
-        ["Cli"] = ["WebConsole", "Admin", "Backup.Format", "S3", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
+        ["Cli"] =
+        [
+            "WebConsole",
+            "Admin",
+            "Backup.Format",
+            "CloudStores",
+            "Security",
+            "Networking",
+            "Storage",
+            "Records",
+            "Protocol",
+            "Core",
+        ],
     };
 
     /// <summary>
@@ -61,7 +73,7 @@ public sealed class LayeringTests
         "Cli",
         "Admin",
         "Security",
-        "S3",
+        "CloudStores",
         "Protocol",
         "Protocol.Generator",
     ];

@@ -60,7 +60,11 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ quote $.Values.backup.keySecret }}, key: key}}
             {{- end }}
             {{- if and ($.Values.bucket).secret (lt (int .id) $first) }}
-            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            {{- $keys := list }}
+            {{- range compact (list $.Values.bucket.url ($.Values.backup).url) }}
+            {{- $keys = concat $keys (ternary (list "AZURE_STORAGE_CONNECTION_STRING") (list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY") (hasPrefix "azure:" .)) }}
+            {{- end }}
+            {{- range uniq $keys }}
             - name: {{ . }}
               valueFrom: {secretKeyRef: {name: {{ quote $.Values.bucket.secret }}, key: {{ . }}}}
             {{- end }}

@@ -190,7 +190,7 @@
 {{- end }}
 {{- end }}
 {{- range $key, $value := .Values.config }}
-{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|secret\.access\.key|session\.token|keystore\.key|backup\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
+{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|secret\.access\.key|session\.token|keystore\.key|backup\.key|scram\.users)$` $key) (regexMatch `://[^/]*@|[?&]sig=` (toString $value)) }}
 {{- if and $isSecret (not (contains "${env:" (toString $value))) }}
 {{- fail (printf "The config setting %s contains a secret, which would be exposed in a ConfigMap. Load it from a Secret with env, and refer to it as ${env:NAME}." $key) }}
 {{- end }}
@@ -209,14 +209,14 @@
 {{- end }}
 {{- end }}
 {{- with .Values.bucket }}
-{{- if contains "@" (.url | default "") }}
+{{- if regexMatch "@|[?&]sig=" (.url | default "") }}
 {{- fail "bucket.url contains credentials, which would be exposed in a ConfigMap. Store them in a Secret, and set bucket.secret to its name." }}
 {{- end }}
 {{- if and .secret (not .url) (not ($.Values.backup).url) }}
 {{- fail "bucket.secret requires bucket.url or backup.url." }}
 {{- end }}
 {{- end }}
-{{- if contains "@" ((.Values.backup).url | default "") }}
+{{- if regexMatch "@|[?&]sig=" ((.Values.backup).url | default "") }}
 {{- fail "backup.url contains credentials, which would be exposed in a ConfigMap. Store them in a Secret, and set bucket.secret to its name." }}
 {{- end }}
 {{- range include "logcluster.clientPorts" . | fromJsonArray }}

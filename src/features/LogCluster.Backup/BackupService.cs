@@ -132,7 +132,7 @@ internal sealed class BackupService
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
         if (address.Length == 0)
-            throw new PermanentFailureException("the backup requires an address: s3://BUCKET/PREFIX, or a directory");
+            throw new PermanentFailureException($"the backup requires an address: {BucketAddress.Forms}");
         if (request.Key.Length is > 0 and < KeyLengthMin)
             throw new PermanentFailureException($"the key requires at least {KeyLengthMin} characters");
         _node.RequireLevel();
@@ -140,9 +140,15 @@ internal sealed class BackupService
         if (_node.Image.FindKafkaBroker() is { } obstacle)
             throw new PermanentFailureException(obstacle);
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
-        // Release 0.12.0 rejects this option, so its brokers could not upload, and a rollback would stop the backup.
-        if (BucketAddress.Parse(address, "").S3 is { UsesPathStyle: not null } && _node.Image.FindObstacle(ReleaseLevel.V013) is { } reason)
-            throw new PermanentFailureException($"the option addressing is unavailable, because {reason}");
+        // Release 0.12.0 rejects these addresses, so its brokers could not upload, and a rollback would stop the backup.
+        var newFeature = BucketAddress.Parse(address, "").Cloud switch
+        {
+            S3Address { UsesPathStyle: not null } => "the option addressing",
+            AzureAddress => "Azure Blob Storage",
+            _ => null,
+        };
+        if (newFeature is not null && _node.Image.FindObstacle(ReleaseLevel.V013) is { } reason)
+            throw new PermanentFailureException($"{newFeature} is unavailable, because {reason}");
         try
         {
             var backups = await repository.ListAsync("");

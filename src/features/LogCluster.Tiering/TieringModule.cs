@@ -70,7 +70,7 @@ internal sealed class TieringPart : INodePart, IDisposable
 
     public TieringPart(ModuleHost host, BucketSettings settings, MemoryBudget downloads)
     {
-        _store = host.OpenStore(new(settings.S3, settings.Directory, settings.KeyPrefix));
+        _store = host.OpenStore(new(settings.Cloud, settings.Directory, settings.KeyPrefix));
         _node = new(host, _store, settings, downloads);
         _manager = new(_node);
         _node.Bucket.Metrics = host.Node.Meter is { } meter ? new(meter, () => _manager.Led, () => Problem is not null) : null;

@@ -62,8 +62,8 @@ public sealed class BrokerNode(
     /// <summary>The features of this node.</summary>
     public NodeModules Modules { get; init; } = NodeModules.Default;
 
-    /// <summary>Opens an S3 bucket. If null, the node can use only a directory as its object store.</summary>
-    public Func<S3Address, IObjectStore>? OpenS3 { get; init; }
+    /// <summary>Opens a cloud store. If null, the node can use only a directory as its object store.</summary>
+    public Func<CloudAddress, IObjectStore>? OpenCloudStore { get; init; }
 
     /// <summary>The hooks through which the simulator observes this node and injects bugs.</summary>
     internal NodeProbe Probe { get; init; } = new();
@@ -223,7 +223,7 @@ public sealed class BrokerNode(
             Version = Version,
             Limits = Limits,
             CountOpenFiles = CountOpenFiles,
-            OpenS3 = OpenS3,
+            OpenCloudStore = OpenCloudStore,
             Probe = Probe,
         };
 }

@@ -30,13 +30,14 @@ internal sealed class NodePlatform(NodeConfig config, IDisk disk, INetwork netwo
 
     public required Func<int> CountOpenFiles { get; init; }
 
-    public required Func<S3Address, IObjectStore>? OpenS3 { get; init; }
+    public required Func<CloudAddress, IObjectStore>? OpenCloudStore { get; init; }
 
     public required NodeProbe Probe { get; init; }
 
     public IObjectStore OpenStore(BucketAddress address) =>
-        address.S3 is { } location
-            ? OpenS3?.Invoke(location) ?? throw new InvalidDataException("This binary has no S3 client; use a directory.")
+        address.Cloud is { } location
+            ? OpenCloudStore?.Invoke(location)
+                ?? throw new InvalidDataException("This binary has no cloud storage client; use a directory.")
             : new DirectoryStore(disk, address.Directory!);
 
     public ReservedDisk CreateDisk()

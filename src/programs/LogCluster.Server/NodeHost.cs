@@ -1,9 +1,9 @@
 using LogCluster.Broker;
+using LogCluster.CloudStores;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Settings;
-using LogCluster.S3;
 using LogCluster.Server.Configuration;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
@@ -57,7 +57,7 @@ internal static class NodeHost
                 Limits = limits,
                 CountOpenFiles = ProcessMetrics.CountOpenFiles,
                 Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
-                OpenS3 = static location => new S3Store(location),
+                OpenCloudStore = CloudStore.Open,
             };
             var managed = new TaskCompletionSource();
             using var readiness = Container.ServeReadiness(

@@ -13,8 +13,10 @@ namespace LogCluster.Broker.Tests.Backups;
 
 public sealed class BackupRoundTests
 {
-    [Fact]
-    public void An_addressing_option_requires_a_finalized_upgrade()
+    [Theory]
+    [InlineData($"{Address}?addressing=virtual")]
+    [InlineData("azure://shop/backups")]
+    public void A_new_kind_of_address_requires_a_finalized_upgrade(string address)
     {
         using var cluster = WithBackup(1);
         cluster.Run(() => cluster.BackUpAsync());
@@ -24,7 +26,7 @@ public sealed class BackupRoundTests
         cluster.Run(1, async connection =>
         {
             await cluster.BackUpAsync();
-            var response = await connection.TryAsync(RpcCalls.StartBackup, new() { Address = $"{Address}?addressing=virtual" });
+            var response = await connection.TryAsync(RpcCalls.StartBackup, new() { Address = address });
             Assert.Contains("the upgrade is not finalized", response.ErrorMessage, StringComparison.Ordinal);
         });
     }

@@ -82,7 +82,7 @@ internal sealed class TestBroker : IDisposable
         {
             Limits = Limits,
             Modules = Modules,
-            OpenS3 = _ => Bucket.Open(_machine),
+            OpenCloudStore = _ => Bucket.Open(_machine),
             Probe = ProbeOverride.Apply(
                 new NodeProbe
                 {

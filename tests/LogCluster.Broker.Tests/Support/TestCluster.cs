@@ -138,7 +138,7 @@ internal sealed class TestCluster : IDisposable
         )
         {
             Limits = Limits,
-            OpenS3 = _ => Bucket.Open(machine),
+            OpenCloudStore = _ => Bucket.Open(machine),
             Probe = ProbeOverride.Apply(
                 new NodeProbe
                 {

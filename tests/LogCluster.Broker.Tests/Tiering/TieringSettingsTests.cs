@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Support.Requests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -22,7 +23,7 @@ public sealed class TieringSettingsTests
     public void One_address_names_the_bucket(string url, string expected)
     {
         var bucket = BucketSettings.From(NodeConfig.Of(("logcluster.remote.log.storage.url", url)), "/base")!;
-        Assert.Equal(expected, $"{bucket} {bucket.S3?.Endpoint} {bucket.S3?.Region}");
+        Assert.Equal(expected, $"{bucket} {(bucket.Cloud as S3Address)?.Endpoint} {(bucket.Cloud as S3Address)?.Region}");
     }
 
     [Theory]

@@ -9,7 +9,7 @@ using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Interop.Backups;
 
-/// <summary>Backups of real nodes in MinIO, under stock clients.</summary>
+/// <summary>Backups of real nodes in MinIO and Azurite, under stock clients.</summary>
 public sealed class RestoreTests
 {
     private const int NumbersPerKill = 60;
@@ -23,10 +23,22 @@ public sealed class RestoreTests
     public async Task A_deleted_topic_comes_back_for_each_client_and_its_group_goes_on()
     {
         await using var minio = await MinioProcess.StartAsync();
-        await using var node = BrokerProcess.CreateThrough(MinioProcess.WithCredentials, "group.initial.rebalance.delay.ms=0");
+        await AssertDeletedTopicIsRestoredAsync(MinioProcess.WithCredentials, minio.BackupAddress);
+    }
+
+    [AzuriteFact]
+    public async Task A_deleted_topic_is_restored_from_Azure()
+    {
+        using var azurite = await AzuriteProcess.StartAsync();
+        await AssertDeletedTopicIsRestoredAsync(azurite.WithCredentials, AzuriteProcess.Address);
+    }
+
+    private static async Task AssertDeletedTopicIsRestoredAsync(string[] withCredentials, string address)
+    {
+        await using var node = BrokerProcess.CreateThrough(withCredentials, "group.initial.rebalance.delay.ms=0");
         await node.StartAgainAsync();
         var written = new WrittenTopic("orders", RealText.OfThisMachine, InteropClient.All["confluent"]);
-        await LogctlAsync(node, $"backup start {minio.BackupAddress}");
+        await LogctlAsync(node, $"backup start {address}");
         await StockClient.CreateAsync(node.Bootstrap, "orders");
         await InteropClient.All["confluent"].WriteAsync(node.Bootstrap, "orders", "none", written.Text);
         await LogctlAsync(node, "offsets commit billing --offset orders:0=5000 --execute");

@@ -19,6 +19,7 @@ public sealed class ChartTests
     [InlineData("config.logcluster\\.otlp\\.endpoint=https://a:b@host", "would be exposed in a ConfigMap")]
     [InlineData(@"config.rsm\.config\.storage\.aws\.secret\.access\.key=x", "would be exposed in a ConfigMap")]
     [InlineData("bucket.url=s3://id:a/b@old", "would be exposed in a ConfigMap")]
+    [InlineData("backup.url=azure://shop/safe?sp=r&sig=a", "would be exposed in a ConfigMap")]
     [InlineData("bucket.secret=keys", "requires bucket.url")]
     [InlineData("bucket.name=old", "/bucket")]
     [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
@@ -272,6 +273,19 @@ public sealed class ChartTests
         ];
         Assert.All(expected, part => Assert.Contains(part, manifest, StringComparison.Ordinal));
         Assert.DoesNotContain("remote.log.storage.url", manifest, StringComparison.Ordinal);
+    }
+
+    [HelmTheory]
+    [InlineData("bucket.url=azure://shop/old,backup.url=azure://shop/safe", "AZURE_STORAGE_CONNECTION_STRING")]
+    [InlineData(
+        "bucket.url=s3://old,backup.url=azure://shop/safe",
+        "AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AZURE_STORAGE_CONNECTION_STRING"
+    )]
+    public async Task Brokers_read_only_the_secret_keys_of_their_object_stores(string urls, string keys)
+    {
+        var lines = (await Helm.TemplateAsync("--set", $"{urls},bucket.secret=keys")).Split('\n');
+        var read = lines.Select(line => line.Split("{name: \"keys\", key: ")).Where(parts => parts.Length == 2);
+        Assert.Equal(keys, string.Join(' ', read.Select(parts => parts[1].TrimEnd('}'))));
     }
 
     [HelmFact]

@@ -24,18 +24,19 @@ public sealed class BucketTests
     {
         await using var minio = await MinioProcess.StartAsync();
         await using var node = await StartAsync(MinioProcess.WithCredentials, minio.Setting);
-        var written = await WriteAsync(node, RealText.OfThisMachine);
-        await UntilOffTheDiskAsync(node);
-        await node.RestartAsync(killed: true);
-
-        foreach (var client in InteropClient.All.Values.Where(client => client.Name != ClientMatrix.Java || KafkaTools.Missing is null))
-            await client.ReadAsync(node.Bootstrap, Topic, written.Check());
-        var found = await new Tool("kcat", "-b", node.Bootstrap, "-Q", "-t", $"{Topic}:0:{WrittenTopic.TimestampMs(5_000)}").OutputAsync();
-        Assert.EndsWith("offset 5000", found.Trim(), StringComparison.Ordinal);
+        await AssertColdReadsAsync(node);
 
         using var admin = StockClient.Admin(node.Bootstrap);
         await admin.DeleteTopicsAsync([Topic]);
         await Wait.ForAsync(minio.ListAsync, keys => keys is [var only] && IsMarker(only));
+    }
+
+    [AzuriteFact]
+    public async Task Each_client_reads_what_is_only_in_Azure()
+    {
+        using var azurite = await AzuriteProcess.StartAsync();
+        await using var node = await StartAsync(azurite.WithCredentials, $"logcluster.remote.log.storage.url={AzuriteProcess.Address}");
+        await AssertColdReadsAsync(node);
     }
 
     [MinioFact]
@@ -120,6 +121,18 @@ public sealed class BucketTests
             "DELETE_SEGMENT_FINISHED",
         ];
         Assert.All(expected, part => Assert.Contains(part, printed, StringComparison.Ordinal));
+    }
+
+    private static async Task AssertColdReadsAsync(BrokerProcess node)
+    {
+        var written = await WriteAsync(node, RealText.OfThisMachine);
+        await UntilOffTheDiskAsync(node);
+        await node.RestartAsync(killed: true);
+
+        foreach (var client in InteropClient.All.Values.Where(client => client.Name != ClientMatrix.Java || KafkaTools.Missing is null))
+            await client.ReadAsync(node.Bootstrap, Topic, written.Check());
+        var found = await new Tool("kcat", "-b", node.Bootstrap, "-Q", "-t", $"{Topic}:0:{WrittenTopic.TimestampMs(5_000)}").OutputAsync();
+        Assert.EndsWith("offset 5000", found.Trim(), StringComparison.Ordinal);
     }
 
     private static bool IsMarker(string key) => key.Contains("logcluster-store-", StringComparison.Ordinal);

@@ -157,7 +157,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         var life = _life = Machine.Context;
         var node = _node = new BrokerNode(Config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
-            OpenS3 = _ => world.Bucket.Open(Machine),
+            OpenCloudStore = _ => world.Bucket.Open(Machine),
             Probe = Probe with { Failed = OnFailure, Replication = context => Interleave(Probe.Replication(context), life) },
         };
         return Machine.Run(async () =>

@@ -60,7 +60,7 @@ internal sealed class BackupWriter(BackupContext node)
 
     /// <summary>Records that a directory contains restore points. A bucket needs no such record, because it cannot be unmounted.</summary>
     public Task MarkInitializedAsync(string address, BackupArchive archive) =>
-        BucketAddress.Parse(address, "").S3 is not null || IsInitialized(address, archive)
+        BucketAddress.Parse(address, "").Cloud is not null || IsInitialized(address, archive)
             ? Task.CompletedTask
             : node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.InitializedKey, $"{address}/{archive.Id}"));
 

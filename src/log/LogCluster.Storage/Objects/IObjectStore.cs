@@ -26,7 +26,10 @@ public interface IObjectStore : IDisposable
     /// <summary>Deletes an object, if it exists.</summary>
     Task DeleteAsync(string key, CancellationToken cancellation);
 
-    /// <summary>Deletes the parts of this key's incomplete uploads. Listings do not show them, but they incur storage costs.</summary>
+    /// <summary>
+    /// Deletes the parts of this key's incomplete uploads, unless the store expires them itself. Listings do not show them, but they incur
+    /// storage costs.
+    /// </summary>
     Task AbortPutsAsync(string key, CancellationToken cancellation);
 }
 
@@ -36,20 +39,3 @@ public readonly record struct ListedObject(string Name, long LengthBytes, bool I
 
 /// <summary>Thrown for an object that a lifecycle rule has archived. It is unreadable until an operator restores it in the store.</summary>
 public sealed class ArchivedObjectException(string message, Exception? cause = null) : IOException(message, cause);
-
-/// <summary>
-/// The address of a bucket in S3 or an S3-compatible store. Null values come from the standard AWS configuration sources.
-/// </summary>
-/// <param name="Endpoint">The URL of an S3-compatible store.</param>
-/// <param name="UsesPathStyle">False names the bucket in the host name. Null selects path style for a custom endpoint.</param>
-public sealed record S3Address(string Bucket, Uri? Endpoint, string? Region, bool? UsesPathStyle)
-{
-    public string? AccessKeyId { get; init; }
-
-    public string? SecretAccessKey { get; init; }
-
-    public string? SessionToken { get; init; }
-
-    /// <summary>Returns the bucket URL, without credentials.</summary>
-    public override string ToString() => $"s3://{Bucket}";
-}

@@ -5,11 +5,11 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Node.Settings;
 
 /// <summary>
-/// The location of tiered storage (KIP-405): an S3 bucket or a directory. It is configured by a URL, or by the <c>rsm.config</c> keys of
+/// The location of tiered storage (KIP-405): a cloud store or a directory. It is configured by a URL, or by the <c>rsm.config</c> keys of
 /// Aiven's Kafka plugin, so that an existing broker configuration works unchanged. Immutable.
 /// </summary>
 /// <param name="KeyPrefix">The prefix of every object key.</param>
-public sealed record BucketSettings(S3Address? S3, string? Directory, string KeyPrefix)
+public sealed record BucketSettings(CloudAddress? Cloud, string? Directory, string KeyPrefix)
 {
     public const string UrlKey = "logcluster.remote.log.storage.url";
 
@@ -88,7 +88,7 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         if (!IsServed(config))
             return null;
         var place = PlaceOf(config);
-        if (place.S3 is not null && Of(config, "storage.aws.credentials.file") is not null)
+        if (place.Cloud is S3Address && Of(config, "storage.aws.credentials.file") is not null)
         {
             throw new BrokerConfigurationException(
                 $"{PlugInPrefix}storage.aws.credentials.file is not supported. "
@@ -96,12 +96,12 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
             );
         }
 
-        return new(place.S3, place.Directory, place.KeyPrefix)
+        return new(place.Cloud, place.Directory, place.KeyPrefix)
         {
             Directory = place.Directory is null ? null : NodeSettings.FullPathOf(place.Directory, baseDirectory),
-            S3 = place.S3 is null
-                ? null
-                : place.S3 with
+            Cloud = place.Cloud is not S3Address bucket
+                ? place.Cloud
+                : bucket with
                 {
                     AccessKeyId = Of(config, "storage.aws.access.key.id"),
                     SecretAccessKey = Of(config, "storage.aws.secret.access.key"),
@@ -130,13 +130,13 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
     {
         var prefix = Of(config, "key.prefix") ?? "";
         if (BackendOf(config) == "FileSystemStorage")
-            return new(S3: null, Required("storage.root"), prefix);
+            return new(Cloud: null, Required("storage.root"), prefix);
         var endpoint = Of(config, "storage.s3.endpoint.url") is { } url
             ? BucketAddress.EndpointOf(url, PlugInPrefix + "storage.s3.endpoint.url")
             : null;
         var usesPathStyle = IsOn(config, "storage.s3.path.style.access.enabled");
         return new(
-            new(Required("storage.s3.bucket.name"), endpoint, Of(config, "storage.s3.region"), usesPathStyle),
+            new S3Address(Required("storage.s3.bucket.name"), endpoint, Of(config, "storage.s3.region"), usesPathStyle),
             Directory: null,
             prefix
         );
@@ -157,5 +157,5 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         : throw new BrokerConfigurationException($"{key} must be a number above 0.");
 
     /// <summary>The address, without credentials.</summary>
-    public override string ToString() => new BucketAddress(S3, Directory, KeyPrefix).ToString();
+    public override string ToString() => new BucketAddress(Cloud, Directory, KeyPrefix).ToString();
 }

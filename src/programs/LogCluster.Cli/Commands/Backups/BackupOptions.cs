@@ -8,7 +8,8 @@ namespace LogCluster.Cli.Commands.Backups;
 /// <summary>Declares the options shared by the backup and restore commands, and converts their values to request fields.</summary>
 internal sealed class BackupOptions
 {
-    public const string AddressHelp = "s3://BUCKET/PREFIX, optionally with ?endpoint=URL; or a directory that all brokers share";
+    public const string AddressHelp =
+        "s3://BUCKET/PREFIX, optionally with ?endpoint=URL; azure://ACCOUNT/CONTAINER/PREFIX; or a directory that all brokers share";
 
     private const int RateMin = 1_024;
 

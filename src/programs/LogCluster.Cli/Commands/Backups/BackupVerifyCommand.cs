@@ -2,8 +2,8 @@ using System.CommandLine;
 using LogCluster.Backup.Format;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.CloudStores;
 using LogCluster.Protocol;
-using LogCluster.S3;
 using LogCluster.Security;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Objects;
@@ -64,7 +64,7 @@ internal static class BackupVerifyCommand
     }
 
     public static IObjectStore Open(BucketAddress address) =>
-        address.S3 is { } bucket ? new S3Store(bucket) : new DirectoryStore(PosixDisk.Instance, address.Directory!);
+        address.Cloud is { } cloud ? CloudStore.Open(cloud) : new DirectoryStore(PosixDisk.Instance, address.Directory!);
 
     public static BucketAddress Parse(string text)
     {

@@ -3,10 +3,10 @@ using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using LogCluster.S3;
+using LogCluster.CloudStores;
 using LogCluster.Storage.Objects;
 
-namespace LogCluster.Server.Tests;
+namespace LogCluster.Server.Tests.CloudStores;
 
 /// <summary>Addressing styles, AWS environment variables, throttling and archived objects, against a stub on loopback.</summary>
 [Trait("Category", "Slow")]

@@ -9,7 +9,7 @@ using Amazon.SSO;
 using Amazon.SSOOIDC;
 using LogCluster.Storage.Objects;
 
-namespace LogCluster.S3;
+namespace LogCluster.CloudStores;
 
 /// <summary>
 /// Supplies credentials from the address or from the default AWS provider chain, without reflection. Providers run only in

@@ -1,17 +1,16 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Waiting;
 using LogCluster.Storage.Objects;
+using static LogCluster.CloudStores.CloudStore;
 
-namespace LogCluster.S3;
+namespace LogCluster.CloudStores;
 
 /// <summary>
 /// An object store backed by an S3 bucket. Large objects use multipart uploads, and the store verifies each part's MD5. If the address has
@@ -19,20 +18,6 @@ namespace LogCluster.S3;
 /// </summary>
 public sealed class S3Store(S3Address location) : IObjectStore
 {
-    /// <summary>The part size of multipart uploads. S3 requires at least 5 MiB.</summary>
-    private const int PartBytes = 8 << 20;
-
-    /// <summary>The number of attempts with a first-byte timeout. The last attempt has none, so that a slow store still works.</summary>
-    private const int TimedAttempts = 2;
-
-    /// <summary>How long a response may be silent before the request is retried. S3 normally responds within 200 ms.</summary>
-    private static readonly TimeSpan FirstByteTimeout = TimeSpan.FromSeconds(5);
-
-    /// <summary>How long a throttled request is retried. It ends before the callers' timeouts, so that the error names the cause.</summary>
-    private static readonly TimeSpan ThrottlingTimeout = TimeSpan.FromSeconds(20);
-
-    private static readonly Backoff ThrottlingBackoff = Backoff.FromMs(200, 2_000);
-
     private readonly Lock _lock = new();
     private readonly Lazy<CredentialChain> _credentials = new(() => new(location));
     private AmazonS3Client? _client;
@@ -209,11 +194,6 @@ public sealed class S3Store(S3Address location) : IObjectStore
 
     private static bool IsArchived(S3Object listed) =>
         listed.StorageClass == S3StorageClass.Glacier || listed.StorageClass == S3StorageClass.DeepArchive;
-
-    private static MemoryStream StreamOf(ReadOnlyMemory<byte> bytes) =>
-        MemoryMarshal.TryGetArray(bytes, out var array)
-            ? new(array.Array!, array.Offset, array.Count, writable: false)
-            : new(bytes.ToArray());
 
 #pragma warning disable CA5351 // It finds accidents, and is the one checksum that every store knows.
     private static string DigestOf(ReadOnlySpan<byte> bytes) => Convert.ToBase64String(MD5.HashData(bytes));
