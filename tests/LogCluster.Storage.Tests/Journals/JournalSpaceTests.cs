@@ -60,6 +60,23 @@ public sealed class JournalSpaceTests
     }
 
     [Fact]
+    public void Under_steady_load_few_commits_start_a_file()
+    {
+        var test = new JournaledDirectory(journalBytesMax: 256 << 20);
+        var log = test.Log();
+        log.Config = log.Config with { SegmentBytes = 1 << 30 };
+        Commit(test, log, 40_000, "value");
+        var names = new HashSet<string>(StringComparer.Ordinal);
+        for (var i = 0; i < 16; i++)
+        {
+            Commit(test, log, 1_000, "value");
+            names.UnionWith(test.JournalFiles.Where(name => !name.Contains("spare", StringComparison.Ordinal)));
+        }
+
+        Assert.InRange(names.Count, 2, 3);
+    }
+
+    [Fact]
     public void An_idle_node_deletes_its_spare_files()
     {
         var test = new JournaledDirectory(journalBytesMax: 16_000);

@@ -17,6 +17,12 @@ internal sealed class JournalFile(string path)
     /// <summary>The same for starting a file, which blocks the commits.</summary>
     private const int FramesPerFile = 1_024;
 
+    /// <summary>The number of frames over which the commits that a file start delays are too few to affect the p99 latency.</summary>
+    private const int FramesPerBusyFile = 8_192;
+
+    /// <summary>The growth per file towards <see cref="FramesPerBusyFile"/>. It is slow, because new blocks must be zeroed.</summary>
+    private const double BusyGrowthMax = 1.25;
+
     private readonly Dictionary<IJournaledLog, long> _ends = [];
 
     public string Path => path;
@@ -46,8 +52,10 @@ internal sealed class JournalFile(string path)
     /// <summary>Whether flushing its logs is so cheap that the file should be recycled before another is created.</summary>
     public bool IsWorthRecycling => FrameCount >= FramesPerLogFlush * _ends.Count;
 
-    /// <summary>The factor by which the file would have to grow, or could shrink, to be just worth starting and recycling.</summary>
-    public double WantedGrowth => Math.Max(FramesPerFile, 2.0 * FramesPerLogFlush * _ends.Count) / Math.Max(1, FrameCount);
+    /// <summary>The factor by which the file would have to grow, or could shrink, to be worth starting and recycling.</summary>
+    public double WantedGrowth =>
+        Math.Max(Math.Max(FramesPerFile, 2.0 * FramesPerLogFlush * _ends.Count), Math.Min(FramesPerBusyFile, BusyGrowthMax * FrameCount))
+        / Math.Max(1, FrameCount);
 
     public IEnumerable<IJournaledLog> Logs => _ends.Keys;
 

@@ -258,7 +258,6 @@ public sealed class LogJournal : IDisposable
                 var file = new JournalFile(_writer.StartFile(frame.Number, growth));
                 lock (_files)
                     _files.Add(file);
-                MaintenanceDue?.Invoke();
             }
 
             _writer.Write(frame);
@@ -268,6 +267,7 @@ public sealed class LogJournal : IDisposable
         {
             _writer.RemovePartialFrame();
             _shortage = fault;
+            MaintenanceDue?.Invoke();
             return false;
         }
     }
@@ -276,7 +276,7 @@ public sealed class LogJournal : IDisposable
     {
         Invariant.Check(_writing.IsHeldByCurrentThread && frame.Number > SyncedFrame);
         _shortage = null;
-        Note(frame);
+        var isFirstOfFile = Note(frame) == 1;
         Volatile.Write(ref _syncedFrame, frame.Number);
         lock (_adding)
             _synced.AddRange(frame.Ends.Keys);
@@ -284,19 +284,21 @@ public sealed class LogJournal : IDisposable
         _bytesSinceWriteBack += frame.SizeBytes;
         frame.Dispose();
         _current = null;
-        if (_bytesSinceWriteBack < WriteBackIntervalBytes)
+        // Maintenance flushes the previous file's logs. Any earlier, that would delay the flush of the new file's name.
+        if (!isFirstOfFile && _bytesSinceWriteBack < WriteBackIntervalBytes)
             return;
         _bytesSinceWriteBack = 0;
         MaintenanceDue?.Invoke();
     }
 
-    private void Note(JournalFrame frame)
+    /// <summary>Adds a frame to the latest file, and returns that file's frame count.</summary>
+    private int Note(JournalFrame frame)
     {
         lock (_files)
         {
-            _files[^1].FrameCount++;
             foreach (var (log, end) in frame.Ends)
                 _files[^1].Note(log, end);
+            return ++_files[^1].FrameCount;
         }
     }
 
