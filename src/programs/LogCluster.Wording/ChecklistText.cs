@@ -40,6 +40,11 @@ public static class ChecklistText
                 $"no rack is set on {named}",
                 "Set broker.rack to the availability zone, and restart."
             ),
+            ChecklistItem.RackSpread => (
+                "no rack has more replicas of a partition than necessary",
+                $"a rack outage would cost several replicas of a partition of {named}",
+                "Spread the replicas over the racks: logctl rebalance --execute"
+            ),
             ChecklistItem.Defaults => (
                 "the default replication factor is at least 3",
                 $"the replication defaults are too low: {named}",

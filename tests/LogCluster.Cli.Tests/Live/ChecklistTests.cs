@@ -52,6 +52,7 @@ public sealed class ChecklistTests
         );
         var good = ClusterWith(Good);
         Assert.Equal("Health Controllers", FailedBy(good with { UnhealthyAreas = ["disks"], VoterCount = 2 }));
+        Assert.Equal("RackSpread", FailedBy(good with { Concentrated = [new("orders", 0)] }));
         Assert.Equal("MinIsr", FailedBy(good with { Topics = [new("strict", 3, 3, false)] }));
         Assert.Equal("Replicas MinIsr Elections", FailedBy(good with { Topics = [new("lax", 2, 1, true)] }));
         Assert.Equal(

@@ -80,6 +80,18 @@ public sealed class MovePlannerTests
     }
 
     [Fact]
+    public void A_rebalance_spreads_the_replicas_of_evenly_loaded_brokers_over_their_racks()
+    {
+        var layout = Layout(6, 3, [1, 4, 2], [5, 3, 6], [1, 2, 3], [4, 5, 6]);
+        Assert.Equal([0, 1], RackSpread.FindConcentrated(layout).Select(partition => partition.Partition));
+
+        var moves = MovePlanner.Rebalance(layout);
+
+        Assert.Empty(RackSpread.FindConcentrated(After(layout, moves)));
+        Assert.All(layout.TotalsAfter(moves), broker => Assert.Equal(2, broker.ReplicaCount));
+    }
+
+    [Fact]
     public void A_drain_that_would_lose_replicas_is_refused_with_the_topics()
     {
         var layout = Layout(3, 1, [1, 2, 3], [1, 2]);
@@ -117,10 +129,25 @@ public sealed class MovePlannerTests
         var layout = RandomLayout(new Random(seed));
         var moves = MovePlanner.Rebalance(layout);
         AssertValid(layout, moves, Nobody);
-        Assert.True(
-            Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount)
-                <= Spread(layout.TotalsAfter([]), broker => broker.ReplicaCount)
+        var racks = layout.Brokers.ToDictionary(broker => broker.Id, broker => broker.Rack);
+        var rackCount = racks.Values.Distinct(StringComparer.Ordinal).Count();
+        Assert.All(After(layout, moves).Partitions, partition =>
+            Assert.Equal(
+                Math.Min(partition.Replicas.Count, rackCount),
+                partition.Replicas.DistinctBy(id => racks[id], StringComparer.Ordinal).Count()
+            )
         );
+        Assert.Empty(RackSpread.FindConcentrated(After(layout, moves)));
+
+        // Spreading over racks of different sizes may unbalance the brokers.
+        if (RackSpread.FindConcentrated(layout) is [])
+        {
+            Assert.True(
+                Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount)
+                    <= Spread(layout.TotalsAfter([]), broker => broker.ReplicaCount)
+            );
+        }
+
         if (layout.Brokers.All(broker => broker.Rack.Length == 0))
             Assert.True(Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount) <= 1);
         Assert.Empty(MovePlanner.Rebalance(After(layout, moves)));

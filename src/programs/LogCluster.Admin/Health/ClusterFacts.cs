@@ -1,5 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Moves;
+using LogCluster.Admin.Moves.Planning;
 using LogCluster.Admin.Nodes;
 using LogCluster.Protocol;
 
@@ -19,6 +21,9 @@ public sealed record ClusterFacts(
     /// <summary>The backup status; null if the cluster does not report one, as on Apache Kafka.</summary>
     public BackupResponse.BackupStatus? Backup { get; init; }
 
+    /// <summary>The partitions with more replicas in one rack than necessary.</summary>
+    public IReadOnlyList<TopicPartition> Concentrated { get; init; } = [];
+
     /// <summary>
     /// Collects the facts from a cluster. Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws
     /// <see cref="AdminException"/>.
@@ -36,6 +41,8 @@ public sealed record ClusterFacts(
 
         // Full disks have a point of their own.
         var health = await HealthReport.RunAsync(admin, diskPercentMax: 100, cancellation);
+        var hasRacks = brokers.Exists(broker => broker.HasRack);
+        var concentrated = hasRacks ? RackSpread.FindConcentrated((await LayoutReader.ReadAsync(admin)).Layout) : [];
         return new(
             [.. health.Where(check => !check.IsHealthy).Select(check => check.Area)],
             (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters.Count ?? 0,
@@ -45,6 +52,7 @@ public sealed record ClusterFacts(
         )
         {
             Backup = await admin.Backups.TryDescribeAsync(),
+            Concentrated = concentrated,
         };
     }
 

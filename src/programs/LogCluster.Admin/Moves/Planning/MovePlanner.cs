@@ -55,12 +55,13 @@ public static class MovePlanner
     }
 
     /// <summary>
-    /// Evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it takes those that even out
-    /// the bytes. If disks still differ much, brokers exchange replicas.
+    /// Repairs the rack spread, evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it
+    /// takes those that even out the bytes. If disks still differ much, brokers exchange replicas.
     /// </summary>
     public static IReadOnlyList<ReplicaMove> Rebalance(ClusterLayout layout)
     {
         var placement = new Placement(layout, broker => broker.IsInService);
+        RackSpread.Repair(placement);
         for (var hasMoved = true; hasMoved; )
             hasMoved = TryMoveOne(placement) || TryExchange(placement);
 

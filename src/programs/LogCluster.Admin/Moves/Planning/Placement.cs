@@ -35,6 +35,9 @@ internal sealed class Placement
 
     public IReadOnlyList<int> ReplicasOf(int partition) => _replicas[partition];
 
+    /// <summary>Returns the load of a broker; null if it is not registered.</summary>
+    public BrokerLoad? FindLoad(int broker) => _loads.GetValueOrDefault(broker);
+
     /// <summary>Counts a partition's replicas in a rack, excluding the broker <c>without</c>.</summary>
     public int CountInRack(int partition, string rack, int without) =>
         _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);

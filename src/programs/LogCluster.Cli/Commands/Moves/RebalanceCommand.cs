@@ -14,7 +14,7 @@ internal static class RebalanceCommand
         var options = new MoveOptions();
         var command = new LogctlCommand(
             "rebalance",
-            "Balance replicas, leaders and disk usage across brokers. It moves as few replicas as possible. "
+            "Spread replicas over racks, and balance replicas, leaders and disk usage. It moves as few replicas as possible. "
                 + "If interrupted, rerun it to resume.",
             "logctl rebalance",
             "logctl rebalance --dry-run --partitions",
