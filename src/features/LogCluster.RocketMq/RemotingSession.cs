@@ -65,8 +65,12 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
 
     private static bool IsPull(Command command) => (RequestCode)command.Code is RequestCode.Pull or RequestCode.LitePull;
 
+    /// <summary>Verifies a signature. The Go client signs no name server request, so those reads run as the anonymous user.</summary>
     private async ValueTask AuthenticateAsync(Command command)
     {
+        var isNameServerRead = (RequestCode)command.Code is RequestCode.GetRoute or RequestCode.ListTopics;
+        if (isNameServerRead && client.IsUnauthenticated && command.Optional(Signature.AccessKeyField) is null)
+            return;
         var outcome = await Connection.VerifySignatureAsync(command.Optional(Signature.AccessKeyField) ?? "", command.IsSignedWith);
         if (outcome is LoginOutcome.Admitted or LoginOutcome.NotRequired)
             return;
@@ -131,20 +135,18 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
         }
     }
 
-    /// <summary>
-    /// Returns an error response, or logs the error if the client cannot get one. An offset query gets none, because Java 4 clients treat
-    /// any error as a missing offset, and skip to the end of the queue.
-    /// </summary>
+    /// <summary>Returns the response to a failed request, and logs the error if that response cannot tell it to the client.</summary>
     private Command? Reject(Command request, RemotingException error)
     {
         var code = (RequestCode)request.Code;
         node.Metrics.OnRequest(code, error.Code);
-        if (!request.IsOneWay && code != RequestCode.QueryOffset)
-            return new(error.Code) { Remark = error.Message };
+        var response = request.IsOneWay ? null : request.Dialect.FailureOf(code, error);
+        if (response?.Code == (int)error.Code)
+            return response;
         // Clients repeat their commits every five seconds.
         if (code != RequestCode.CommitOffset || error.Code is not (ResponseCode.Unavailable or ResponseCode.TopicNotFound))
             node.Logger.LogRocketMqRequestDropped($"{code}", $"{Connection.Caller.Principal}", $"{Connection.Remote}", error.Message);
-        return null;
+        return response;
     }
 
     private async ValueTask RespondAsync(Command request, Command? response)

@@ -74,6 +74,13 @@ public sealed class DeliveryTests : IDisposable
     [InlineData("'consumeBroadcastEnable':false,'consumeFromMinEnable':true", "consumeBroadcastEnable")]
     [InlineData("'groupRetryPolicy':{'type':'EXPONENTIAL'}", "groupRetryPolicy")]
     [InlineData("'groupRetryPolicy':{'type':'CUSTOMIZED','customizedRetryPolicy':{'next':[1000]}}", "groupRetryPolicy")]
+    [InlineData("'consumeTimeoutMinute':15,'brokerId':0,'notifyConsumerIdsChangedEnable':true,'consumeMessageOrderly':false", "")]
+    [InlineData("'consumeMessageOrderly':true", "consumeMessageOrderly")]
+    [InlineData("'consumeTimeoutMinute':30", "consumeTimeoutMinute")]
+    [InlineData("'notifyConsumerIdsChangedEnable':false", "notifyConsumerIdsChangedEnable")]
+    [InlineData("'brokerId':1", "brokerId")]
+    [InlineData("'whichBrokerWhenConsumeSlowly':2", "whichBrokerWhenConsumeSlowly")]
+    [InlineData("'GroupSysFlag':1", "groupSysFlag")]
     public void A_group_accepts_only_default_settings(string settings, string rejected) =>
         _broker.RunRocketMq(client =>
             client

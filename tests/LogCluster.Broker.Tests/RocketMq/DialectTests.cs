@@ -56,11 +56,37 @@ public sealed class DialectTests : IDisposable
         });
 
     [Fact]
-    public void A_failed_offset_query_gets_no_response_because_Java_4_would_skip_the_backlog() =>
+    public void Names_match_in_any_case_and_a_missing_number_is_zero() =>
         _broker.RunRocketMq(async client =>
         {
-            await Assert.ThrowsAsync<IOException>(() => client.CommittedAsync("g", "missing"));
-            await client.SendAsync("t", "m");
+            const string Members = """
+                {"ClientID":"net","ConsumerDataSet":[{"GroupName":"g","SubscriptionDataSet":[{"Topic":"t","SubString":"red"}]}]}
+                """;
+            const string Lock = """{"ClientId":"net","ConsumerGroup":"g","MqSet":[{"Topic":"t"},{"topic":"t","queueId":"1"}]}""";
+            await client.SendAsync("t", "blue", "TAGS=blue");
+            await client.SendAsync("t", "red", "TAGS=red");
+            await client.CallRawAsync("""{"Code":34,"Language":"DotNet"}""", Members).ExpectAsync();
+            var group = JsonOf(await client.CallRawAsync("""{"Code":203,"ExtFields":{"ConsumerGroup":"g"}}"""));
+            Assert.Equal("net DOTNET", $"{group["connectionSet"]![0]!["clientId"]} {group["connectionSet"]![0]!["language"]}");
+            Assert.Equal(["red"], BodiesOf(await client.PullAsync("g", "t", 0, "sysFlag=0")));
+            var locked = JsonOf(await client.CallAsync(RequestCode.LockQueues, "", Lock))["lockOKMQSet"]!.AsArray();
+            Assert.Equal([0, 1], locked.Select(queue => (int)queue!["queueId"]!));
+        });
+
+    [Fact]
+    public void A_response_without_a_code_is_a_success()
+    {
+        var response = CommandCodec.Read("\0\0\0\u000A{\"Flag\":1}"u8.ToArray());
+        Assert.Equal((true, 0), (response.IsResponse, response.Code));
+    }
+
+    [Fact]
+    public void A_batch_size_of_zero_returns_one_message() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client.SendAsync("t", "a");
+            await client.SendAsync("t", "b");
+            Assert.Equal(["a"], BodiesOf(await client.PullAsync("g", "t", 0, "maxMsgNums=0")));
         });
 
     [Theory]
@@ -75,6 +101,10 @@ public sealed class DialectTests : IDisposable
     [InlineData(34, "", 29, "JSON")]
     [InlineData(17, "topic=t readQueueNums=1 writeQueueNums=1 perm=6", 3, "removing queues")]
     [InlineData(17, "topic=t readQueueNums=2 writeQueueNums=2 perm=6 attributes=+message.type=LITE", 3, "LITE")]
+    [InlineData(17, "topic=t readQueueNums=2 writeQueueNums=2 perm=6 order=true", 3, "order")]
+    [InlineData(17, "topic=t readQueueNums=2 writeQueueNums=2 perm=6 topicSysFlag=1", 3, "topicSysFlag")]
+    [InlineData(17, "topic=t readQueueNums=2 writeQueueNums=2 perm=6 topicFilterType=MULTI_TAG", 3, "topicFilterType")]
+    [InlineData(310, "b=t e=0 f=0 g=1 i=DELAY\u000119", 13, "from 1 to 18")]
     [InlineData(310, "b=t e=0 f=1 g=1", 13, "corrupt")]
     [InlineData(310, "b=t e=0 f=0 g=1 i=DELAY\u0001soon", 13, "DELAY")]
     [InlineData(320, "b=t e=0 f=0 g=1", 13, "batch")]

@@ -46,6 +46,7 @@ public sealed class RocketMqGroupTests : IDisposable
     public void Delayed_requests_of_a_previous_process_do_not_release_the_lock_of_its_successor() =>
         _broker.RunRocketMq(async previous =>
         {
+            await _broker.Delay(TimeSpan.FromSeconds(6));
             using var restarted = await _broker.OpenRocketMqAsync(previous.Id);
             using var rival = await _broker.OpenRocketMqAsync("rival");
             previous.LastRequestId = 1_000;
@@ -65,6 +66,26 @@ public sealed class RocketMqGroupTests : IDisposable
 
             static Task UnlockAsync(RocketMqClient client) =>
                 client.CallAsync(client.LockRequestOf(RequestCode.UnlockQueues, "g", "t")).ExpectAsync();
+        });
+
+    [Theory]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    public void A_client_releases_its_lock_on_another_connection(bool isOpenedLater, bool renews) =>
+        _broker.RunRocketMq(async earlier =>
+        {
+            await _broker.Delay(TimeSpan.FromSeconds(isOpenedLater ? 20 : 1));
+            using var later = await _broker.OpenRocketMqAsync(earlier.Id);
+            using var rival = await _broker.OpenRocketMqAsync("rival");
+            var (first, second) = isOpenedLater ? (earlier, later) : (later, earlier);
+            Assert.True(await first.TryLockAsync("g", "t"));
+            second.LastRequestId = first.LastRequestId;
+            Assert.True(!renews || await second.TryLockAsync("g", "t"));
+            Assert.False(await rival.TryLockAsync("g", "t"));
+            await second.CallAsync(second.LockRequestOf(RequestCode.UnlockQueues, "g", "t")).ExpectAsync();
+            Assert.True(await rival.TryLockAsync("g", "t"));
         });
 
     [Fact]

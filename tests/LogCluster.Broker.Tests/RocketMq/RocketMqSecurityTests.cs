@@ -154,6 +154,35 @@ public sealed class RocketMqSecurityTests : IDisposable
         );
 
     [Fact]
+    public void Unsigned_name_server_reads_have_the_permissions_of_the_anonymous_user() =>
+        _broker.Run(async kafka =>
+        {
+            await kafka.LogInAsync("admin");
+            await kafka.AddAclsAsync([AclRequests.Allow(AclOperation.All, Resource.Topic("own"), "ANONYMOUS")]);
+            using var stranger = await _broker.OpenRocketMqAsync();
+            await stranger.CallAsync(RequestCode.GetRoute, "topic=own").ExpectAsync();
+            foreach (var topic in new[] { "secret", "missing", "TBW102", "DefaultCluster" })
+                await stranger.CallAsync(RequestCode.GetRoute, $"topic={topic}").ExpectAsync(ResponseCode.NoPermission, "User:ANONYMOUS");
+            Assert.Equal("""["own"]""", JsonOf(await stranger.CallAsync(RequestCode.ListTopics, ""))["topicList"]!.ToJsonString());
+            await stranger.PullAsync("mine", "own", 0).ExpectAsync(ResponseCode.NoPermission, "Authentication failed");
+
+            using var shop = await _broker.OpenRocketMqAsync(user: "shop");
+            await shop.CallAsync(RequestCode.GetRoute, "topic=own").ExpectAsync();
+            shop.Credentials = null;
+            await shop.CallAsync(RequestCode.GetRoute, "topic=own").ExpectAsync(ResponseCode.NoPermission, "Authentication failed");
+        });
+
+    [Fact]
+    public void An_unsigned_name_server_connection_is_closed_before_its_authentication_times_out() =>
+        _broker.RunRocketMq(async stranger =>
+        {
+            var started = _broker.World.Now;
+            await stranger.CallAsync(RequestCode.ListTopics, "").ExpectAsync();
+            await stranger.Closed;
+            Assert.InRange((_broker.World.Now - started).TotalSeconds, 4, 8);
+        });
+
+    [Fact]
     public void Check_backs_replies_client_ids_and_locks_do_not_cross_users() =>
         _broker.RunRocketMq(
             async admin =>

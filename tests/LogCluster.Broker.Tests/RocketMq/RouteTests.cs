@@ -18,13 +18,19 @@ public sealed class RouteTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     [Fact]
-    public void A_route_names_the_other_nodes_as_write_only_aliases_and_replaces_a_dead_one()
+    public void All_nodes_name_the_same_broker_with_its_replicas_and_aliases_and_replace_a_dead_one()
     {
-        Assert.Equal(["broker-a 6 2", "broker-a-1 2 1", "broker-a-2 2 3"], RouteAt(2));
-        _cluster.Kill(1);
-        Assert.Equal(["broker-a 6 2", "broker-a-1 2 3", "broker-a-2 2 3"], RouteAt(2));
-        _cluster.Start(1);
-        Assert.Equal(["broker-a 6 1", "broker-a-1 2 2", "broker-a-2 2 3"], RouteAt(1));
+        var route = RouteAt(1);
+        var (a, b, c) = (route[0][^3], route[0][^2], route[0][^1]);
+        Assert.Equal("123", string.Concat(route[0][^3..].Order()));
+        Assert.Equal([$"broker-a 6 {a}{b}{c}", $"broker-a-1 2 {b}", $"broker-a-2 2 {c}"], route);
+        Assert.Equal([route, route], [RouteAt(2), RouteAt(3)]);
+        Assert.Equal([route[0]], RouteAt(2, "%RETRY%g"));
+
+        _cluster.Kill(a - '0');
+        Assert.All([b, c], node => Assert.Equal([$"broker-a 6 {b}{c}", $"broker-a-1 2 {c}", $"broker-a-2 2 {b}"], RouteAt(node - '0')));
+        _cluster.Start(a - '0');
+        Assert.Equal(route, RouteAt(a - '0'));
     }
 
     [Fact]
@@ -69,22 +75,25 @@ public sealed class RouteTests : IDisposable
         RocketMqClient? client = null;
         _cluster.Run(async () => await (client = await _cluster.OpenRocketMqAsync(3)).SendAsync("t", "before"));
         var stopping = _cluster.End(3);
-        Assert.DoesNotContain(RouteAt(3).Concat(RouteAt(1)), broker => broker.EndsWith('3'));
+        Assert.DoesNotContain(RouteAt(3).Concat(RouteAt(1)), broker => broker.Contains('3', StringComparison.Ordinal));
         _cluster.Run(() => client!.SendAsync("t", "after 30 s"));
         _cluster.World.RunUntil(stopping, TimeSpan.FromSeconds(15), "the shutdown");
     }
 
-    /// <summary>Returns the name, permissions and node id of each broker in a route, 15 seconds from now.</summary>
-    private List<string> RouteAt(int node)
+    /// <summary>Returns the name, permissions and node ids of each broker in a route, 15 seconds from now.</summary>
+    private List<string> RouteAt(int node, string topic = "TBW102")
     {
         List<string> brokers = [];
         _cluster.Run(async () =>
         {
             await _cluster.Delay(TimeSpan.FromSeconds(15));
             using var client = await _cluster.OpenRocketMqAsync(node);
-            var route = JsonOf(await client.CallAsync(RequestCode.GetRoute, "topic=TBW102"));
+            var route = JsonOf(await client.CallAsync(RequestCode.GetRoute, $"topic={topic}"));
             foreach (var (broker, queues) in route["brokerDatas"]!.AsArray().Zip(route["queueDatas"]!.AsArray()))
-                brokers.Add($"{queues!["brokerName"]} {queues["perm"]} {$"{broker!["brokerAddrs"]!["0"]}".Split(":10911")[0][^1]}");
+            {
+                var nodes = broker!["brokerAddrs"]!.AsObject().Select(address => $"{address.Value}".Split(":10911")[0][^1]);
+                brokers.Add($"{queues!["brokerName"]} {queues["perm"]} {string.Concat(nodes)}");
+            }
         });
         return brokers;
     }

@@ -37,6 +37,9 @@ internal sealed class RocketMqClient : IDisposable
 
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(20);
 
+    /// <summary>The language in the requests, which selects the node's <see cref="Dialect"/>.</summary>
+    public string Language { get; set; } = "JAVA";
+
     public (string AccessKey, string Secret)? Credentials { get; set; }
 
     /// <summary>The requests that the node has sent.</summary>
@@ -82,6 +85,7 @@ internal sealed class RocketMqClient : IDisposable
     public Task<Command> CallAsync(Command request)
     {
         request.Id = request.Id == 0 ? ++LastRequestId : request.Id;
+        request.Language = Language;
         if (Credentials is var (accessKey, secret))
         {
             request["AccessKey"] = accessKey;
@@ -124,6 +128,15 @@ internal sealed class RocketMqClient : IDisposable
              {"groupName":"{{group}}","messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"{{topic}}","subString":"*"}]}]}
             """
         );
+
+    /// <summary>Registers a push consumer, or another type of consumer, with a filter.</summary>
+    public async Task SubscribeAsync(string group, string topic, string filter = "*", string settings = "'consumeType':'CONSUME_PASSIVELY'")
+    {
+        var (type, consumer) = (filter.Contains('>') ? "SQL92" : "TAG", $"'groupName':'{group}',{settings}");
+        var subscription = $"'topic':'{topic}','expressionType':'{type}','subString':'{filter}'";
+        var body = $$"""{'clientID':'{{Id}}','consumerDataSet':[{ {{consumer}},'subscriptionDataSet':[{ {{subscription}} }]}]}""";
+        Require(await CallAsync(RequestCode.Heartbeat, "", body.Replace('\'', '"')));
+    }
 
     public async Task<List<string>> MembersAsync(string group) =>
         [

@@ -8,6 +8,9 @@ internal sealed class ClientTable(RocketMqContext node)
     /// <summary>The time without a request or heartbeat after which a client counts as dead. Clients send one every 30 s.</summary>
     public const int IdleMsMax = 120_000;
 
+    /// <summary>The idle limit after unsigned name server requests. It avoids the log event of an authentication timeout.</summary>
+    private const int UnauthenticatedIdleMsMax = 5_000;
+
     private static readonly TimeSpan StallMax = TimeSpan.FromSeconds(60);
 
     /// <summary>The stall limit while other clients wait for the memory that a stalled client may hold.</summary>
@@ -52,13 +55,16 @@ internal sealed class ClientTable(RocketMqContext node)
         return null;
     }
 
+    private bool IsIdle(RemotingClient client) =>
+        node.MonotonicMs - client.ActiveMs
+        > (client is { IsUnauthenticated: true, HasSentRequest: true } ? UnauthenticatedIdleMsMax : IdleMsMax);
+
     private async Task WatchAsync()
     {
         while (await node.PauseAsync(1_000))
         {
             var stallMax = node.Budgets.Deliveries.AwaitedBytes + node.Budgets.Requests.AwaitedBytes > 0 ? ContendedStallMax : StallMax;
-            var activeMsMin = node.MonotonicMs - IdleMsMax;
-            foreach (var dead in Where(client => client.ActiveMs < activeMsMin || client.Connection.SlowSendTime > stallMax))
+            foreach (var dead in Where(client => IsIdle(client) || client.Connection.SlowSendTime > stallMax))
                 dead.Connection.Dispose();
             lock (_clients)
             {

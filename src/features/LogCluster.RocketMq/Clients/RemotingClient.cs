@@ -31,6 +31,17 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
     /// <summary>The monotonic time of the last request.</summary>
     public long ActiveMs { get; private set; } = node.MonotonicMs;
 
+    /// <summary>The wall clock time at which the node accepted the connection.</summary>
+    public long ConnectedAtMs { get; } = node.Runtime.TimestampMs;
+
+    /// <summary>Whether the client has sent a request that the node has accepted.</summary>
+    public bool HasSentRequest { get; private set; }
+
+    public Dialect Dialect => Dialect.Of(_dialect.Language);
+
+    /// <summary>Whether the listener requires signatures, and the connection has never presented one.</summary>
+    public bool IsUnauthenticated => connection.NeedsLogin && connection.Caller.Principal == Principal.Anonymous;
+
     public bool IsClosed => connection.Closed.IsCompleted || connection.Closing.IsCancellationRequested;
 
     /// <summary>Whether the client is authenticated, and reads what the node sends.</summary>
@@ -40,7 +51,7 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
         new Access(node.Services.Authorizer, connection.Caller, "RocketMQ push").Allows(operation, Resource.Topic(topic));
 
     public void OnRequest(Command request) =>
-        (_dialect, ActiveMs) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs);
+        (_dialect, ActiveMs, HasSentRequest) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs, true);
 
     public RocketMqGroup.Client Describe(string clientId) =>
         new()

@@ -85,6 +85,27 @@ internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands 
     public bool IsAccepted(RocketMqGroup.Client member) =>
         View is { } view && view.ClientIds.Zip(view.Users).Contains((member.Id, member.User));
 
+    /// <summary>Records the filter of a pull, and returns the other members' filters that may match a message that it skips.</summary>
+    public List<MemberList.Filter> ShareFilter(RemotingClient client, RocketMqGroup.Subscription filter)
+    {
+        lock (sync)
+            _consumers.GetValueOrDefault(client)?.SetPulledFilter(filter);
+        return Heartbeat.MatchesAll(filter) || View is not { } view
+            ? []
+            : view.Filters.FindAll(other =>
+                other.Subscription.Topic == filter.Topic
+                && (other.Subscription.Type, other.Subscription.Expression) != (filter.Type, filter.Expression)
+                && (other.MemberCount > 1 || other.ClientId != client.Id)
+            );
+    }
+
+    /// <inheritdoc cref="LocalConsumer.HasPositionIn"/>
+    public bool HasPositionIn(RemotingClient client, MessageQueue queue)
+    {
+        lock (sync)
+            return _consumers.GetValueOrDefault(client)?.HasPositionIn(queue) == true;
+    }
+
     /// <inheritdoc cref="LocalConsumer.TryUse"/>
     public bool TryUse(RemotingClient client, MessageQueue queue)
     {
@@ -99,13 +120,15 @@ internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands 
             _consumers.GetValueOrDefault(client)?.Forget(queue);
     }
 
-    /// <summary>Queues a commit for the next report. Ignores a position in a deleted topic, or in one that is being restored.</summary>
+    /// <summary>Queues a commit for the next report. Ignores a position from before a move, or in a deleted or hidden topic.</summary>
     /// <returns>The result, which is valid after <see cref="FlushAsync"/>.</returns>
     public MemberList.CommitResult Commit(RemotingClient client, MessageQueue queue, long offset)
     {
         lock (sync)
         {
             if (_isClosed || !queue.Exists || node.Image.IsHidden(queue.Topic) || !TryUse(client, queue))
+                return new();
+            if (_consumers.GetValueOrDefault(client)?.IsStale(queue, offset) == true)
                 return new();
             var position = queue.At(offset);
             if (_resets.GetValueOrDefault(queue.Key) is { IsFollowed: true } reset)
@@ -114,18 +137,28 @@ internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands 
         }
     }
 
-    /// <summary>Returns the offset that a pull must move to after a reset. A pull that is already there completes the reset.</summary>
+    /// <summary>
+    /// Accepts the position of a pull, and queues its commit. After an offset reset, it instead returns the offset that the client must
+    /// move to. A pull that is already there completes the reset.
+    /// </summary>
     /// <param name="committed">The offset that the pull commits; null for none.</param>
-    public long? FollowReset(RemotingClient client, MessageQueue queue, long offset, long? committed)
+    public long? AcceptPosition(RemotingClient client, MessageQueue queue, long offset, long? committed)
     {
         lock (sync)
         {
-            if (_resets.GetValueOrDefault(queue.Key) is not ({ } reset, false) || reset.TopicId != queue.TopicId)
-                return null;
-            if (offset != reset.Offset || (committed ?? offset) != reset.Offset)
-                return reset.Offset;
-            _resets[queue.Key] = (reset, true);
-            Commit(client, queue, offset);
+            var retainsCommit = client.Dialect.RetainsCommitAfterMove;
+            var isReset = false;
+            if (_resets.GetValueOrDefault(queue.Key) is ({ } reset, false) && reset.TopicId == queue.TopicId)
+            {
+                if (offset != reset.Offset || (!retainsCommit && (committed ?? offset) != reset.Offset))
+                    return reset.Offset;
+                (_resets[queue.Key], committed, isReset) = ((reset, true), offset, true);
+            }
+
+            if (retainsCommit && TryUse(client, queue))
+                _consumers.GetValueOrDefault(client)?.LimitCommits(queue, offset, committed, isReset);
+            if (committed is not null)
+                Commit(client, queue, committed.Value);
             return null;
         }
     }
@@ -167,6 +200,9 @@ internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands 
             await _demand.WaitAsync(seen, ReportInterval);
         }
     }
+
+    private static IEnumerable<(string, string, string)> FiltersOf(MemberList view) =>
+        view.Filters.Select(filter => (filter.Subscription.Topic, filter.Subscription.Type, filter.Subscription.Expression));
 
     private (MemberReport, List<PendingCommits.Entry>, TaskCompletionSource<MemberList>?) BuildReport()
     {
@@ -211,7 +247,11 @@ internal sealed class LocalGroup(string id, RocketMqContext node, GroupCommands 
                 reset => new TopicPartition(reset.Topic, reset.Partition),
                 reset => (reset, followed.GetValueOrDefault(reset.ResetId))
             );
-            if (old?.IsPaused != view.IsPaused || !view.Resets.TrueForAll(reset => followed.ContainsKey(reset.ResetId)))
+            if (
+                old?.IsPaused != view.IsPaused
+                || !FiltersOf(old).SequenceEqual(FiltersOf(view))
+                || !view.Resets.TrueForAll(reset => followed.ContainsKey(reset.ResetId))
+            )
                 Revision++;
             return old?.IsPaused == view.IsPaused && old.ClientIds.SequenceEqual(view.ClientIds, StringComparer.Ordinal)
                 ? []

@@ -18,6 +18,13 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         ("consumeEnable", "true", "use logctl groups pause"),
         ("retryQueueNums", "1", "a retry topic has one queue"),
         ("retryMaxTimes", $"{RetryHandler.DefaultRetriesMax}", "set maxReconsumeTimes in the consumer"),
+        ("consumeMessageOrderly", "false", "it applies only to pop consumption; use an orderly listener"),
+        ("consumeTimeoutMinute", "15", "set consumeTimeout in the consumer"),
+        ("notifyConsumerIdsChangedEnable", "true", "members are always notified"),
+        ("brokerId", "0", "every node serves consumers"),
+        ("whichBrokerWhenConsumeSlowly", "1", "every node serves consumers"),
+        ("groupSysFlag", "0", "omit it"),
+        ("subscriptionDataSet", "[]", "subscribe in the consumer"),
         ("attributes", "{}", "omit them"),
     ];
 
@@ -142,9 +149,10 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
                 throw RemotingException.Unsupported($"changing {name} of a group; {advice}");
         }
 
-        if (json.Text("groupRetryPolicy") != "" && !IsDefaultRetryPolicy(json.GetProperty("groupRetryPolicy")))
+        if (json.Member("groupRetryPolicy") is { } policy && !IsDefaultRetryPolicy(policy))
             throw RemotingException.Unsupported("changing groupRetryPolicy of a group; set delayLevelWhenNextConsume in the listener");
         // Unless it is told otherwise, mqadmin sends false for both settings. Other tools send true.
+        // RocketMQ itself never reads consumeFromMinEnable.
         if (json.Text("consumeBroadcastEnable") == "false" && json.Text("consumeFromMinEnable") != "false")
             throw RemotingException.Unsupported("consumeBroadcastEnable=false, because every group may broadcast; set it to true");
         return Names.KafkaGroup(json.Text("groupName"));

@@ -18,7 +18,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
     /// <summary>Handles request 46, by which a starting consumer validates its SQL92 expression.</summary>
     public static Command CheckSubscription(Request request)
     {
-        request.Command.ReadJson(json => Heartbeat.ReadSubscription(json.GetProperty("subscriptionData")));
+        request.Command.ReadJson(json => Heartbeat.ReadSubscription(json.Member("subscriptionData") ?? default));
         return Command.Success();
     }
 
@@ -44,7 +44,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
 
     /// <summary>
     /// Handles request 38. After an error or an empty list, clients keep their queues and retry. A starting client gets the empty list,
-    /// because ali-ons never consumes if its first request fails.
+    /// because ali-ons never consumes if its first request fails. The Go client would drop its queues, so it gets neither.
     /// </summary>
     public async Task<Command> ListAsync(Request request)
     {
@@ -55,7 +55,11 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
             var view = await group.FlushAsync();
             members = view.IsPaused ? [PausedMember] : view.ClientIds;
         }
-        catch (RemotingException e) when (e.Code == ResponseCode.Unavailable && group.View is null)
+        catch (RemotingException e)
+            when (e.Code == ResponseCode.Unavailable
+                && group.View is null
+                && !request.Command.Dialect.RequiresTimeout(RequestCode.GetConsumerList)
+            )
         {
             members = [];
         }
@@ -72,6 +76,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
             Group = group.Id,
             Client = client,
             RequestId = request.Command.Id,
+            ConnectedAtMs = request.Client.ConnectedAtMs,
             Queues = queues.FindAll(queue => IsReadable(request, queue)),
         };
         var locked = await coordinator.CallAsync<LockedQueues>(group.Id, call, one => one.ErrorCode, LockRetryMs);
@@ -90,6 +95,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
             Group = group.Id,
             Client = client,
             RequestId = request.Command.Id,
+            ConnectedAtMs = request.Client.ConnectedAtMs,
             Queues = queues,
         };
         await coordinator.CallAsync<LockedQueues>(group.Id, call, one => one.ErrorCode, RocketMqContext.OneWayRetryMs);
@@ -130,11 +136,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
                 Names.KafkaGroup(json.Text("consumerGroup")),
                 Names.Identifier(json.Text("clientId")),
                 json.Items("mqSet")
-                    .Select(one => new RocketMqGroup.Queue
-                    {
-                        Topic = Names.KafkaTopic(one.Text("topic")),
-                        Partition = one.GetProperty("queueId").GetInt32(),
-                    })
+                    .Select(one => new RocketMqGroup.Queue { Topic = Names.KafkaTopic(one.Text("topic")), Partition = one.Int("queueId") })
                     .ToList()
             )
         );

@@ -14,12 +14,30 @@ namespace LogCluster.RocketMq.Handlers;
 /// </summary>
 internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, TopicProvisioner provisioner)
 {
-    public const int DelayLevelMax = 18;
-
     /// <summary>Room for the header that an exchange adds on delivery, which contains two topic names.</summary>
     private static readonly (string, string) OriginHeader = (QueueHeaders.Origin, new string('-', 600));
 
     private readonly PartitionWriters _writers = new(node);
+
+    /// <summary>Returns the exchange header that delays a message by a positive level. Rejects a level that is not configured.</summary>
+    public (string, string) TimingOf(long level)
+    {
+        var levels = node.DelayLevels;
+        return level <= levels.LevelMax
+            ? (QueueHeaders.DelayMs, $"{levels.DelayMsOf((int)level)}")
+            : throw new RemotingException(
+                ResponseCode.MessageIllegal,
+                $"The delay level {level} does not exist. Use a level from 1 to {levels.LevelMax}, or extend {RocketMqDelayLevels.Key}."
+            );
+    }
+
+    /// <summary>Sets and returns the delay level of a retry. It grows with each attempt, so it is limited instead of rejected.</summary>
+    public long SetRetryLevel(Message message, long level)
+    {
+        level = Math.Min(level, node.DelayLevels.LevelMax);
+        message.Properties[PropertyNames.DelayLevel] = $"{level}";
+        return level;
+    }
 
     /// <summary>Appends records with the caller's permissions, and returns the offset of the first.</summary>
     public Task<long> AppendAsync(Request request, TopicImage topic, int partition, List<OutgoingRecord> records) =>

@@ -17,8 +17,7 @@ internal sealed class OffsetHandler(
     GroupCommands coordinator
 )
 {
-    /// <summary>The age up to which a new group reads a queue from its first message, regardless of the client's start position.</summary>
-    private const long YoungQueueMs = 86_400_000;
+    private readonly StartOffsets _starts = new(node, reader, coordinator);
 
     /// <summary>Handles request 14. Returns NOT_FOUND if the client should choose its start position.</summary>
     public async Task<Command> QueryAsync(Request request)
@@ -34,10 +33,8 @@ internal sealed class OffsetHandler(
 
         // A caller that turns this flag off asks for the stored commit, not for the offset at which the group continues.
         var wantsPosition = request.Command.Flag("setZeroIfNotFound", fallback: true);
-        if (await (wantsPosition ? coordinator.FindOffsetAsync(group, queue) : coordinator.FindCommitAsync(group, queue)) is { } offset)
-            return Respond(offset);
-        return wantsPosition && await StartsAtZeroAsync(request, queue)
-            ? Respond(0)
+        return await (wantsPosition ? _starts.FindAsync(request, group, queue) : coordinator.FindCommitAsync(group, queue)) is { } offset
+            ? Respond(offset)
             : new(ResponseCode.NotFound) { Remark = "The group has no committed offset for this queue." };
     }
 
@@ -78,11 +75,4 @@ internal sealed class OffsetHandler(
 
     private Task<RecordLocation> LocateAsync(Request request, long timestampMs = -1) =>
         reader.LocateAsync(request, topics.QueueOf(request, AclOperation.Describe), timestampMs);
-
-    private async Task<bool> StartsAtZeroAsync(Request request, MessageQueue queue) =>
-        RocketMqTopics.IsRetry(queue.Topic)
-        || (
-            await reader.LocateAsync(request, queue, timestampMs: 0) is { StartOffset: 0 } first
-            && (first.TimestampMs < 0 || node.Clock.DeliveryMs - first.TimestampMs < YoungQueueMs)
-        );
 }

@@ -12,10 +12,12 @@ namespace LogCluster.RocketMq.Handlers;
 /// <summary>
 /// Handles the pulls 11 and 361.
 /// <code>
-/// 1. A paused group, or a retry topic that does not exist yet, returns nothing after a wait.
-/// 2. After an offset reset, or if the topic was recreated, the client must first move to the right offset.
-/// 3. The offset that the pull carries is committed.
-/// 4. The leader reads and filters. Without messages it waits in steps, and holds almost no memory meanwhile.
+/// 1. A consumer that has guessed its start position must first move to the offset of its group.
+/// 2. A paused group, or a retry topic that does not exist yet, returns nothing after a wait.
+/// 3. After an offset reset, or if the topic was recreated, the client must first move to the right offset.
+/// 4. The offset that the pull carries is committed.
+/// 5. The leader reads and filters. Without messages it waits in steps, and holds almost no memory meanwhile.
+/// 6. The pull fails at a message that only other members subscribe to, because the client would commit past it.
 /// </code>
 /// </summary>
 internal sealed class PullHandler(
@@ -26,11 +28,6 @@ internal sealed class PullHandler(
     GroupCommands coordinator
 )
 {
-    private const int CommitsFlag = 1;
-    private const int WaitsFlag = 2;
-    private const int HasSubscriptionFlag = 4;
-    private const int HasFilterClassFlag = 8;
-
     /// <summary>The most messages in one response. Applications rely on this default of RocketMQ.</summary>
     private const int CountMax = 32;
 
@@ -40,41 +37,62 @@ internal sealed class PullHandler(
     /// <summary>The interval at which a pull without a readable queue checks again.</summary>
     private const int PollMs = 500;
 
+    /// <summary>The fixed wait of the C++ push consumer, which identifies it on a connection without a heartbeat.</summary>
+    private const int CppPushWaitMs = 15_000;
+
+    private readonly StartOffsets _starts = new(node, reader, coordinator);
+
     public async Task<Command> PullAsync(Request request)
     {
-        var command = request.Command;
-        var (flags, offset) = (command.Int("sysFlag"), command.Long("queueOffset"));
-        var deadlineMs = node.MonotonicMs + ((flags & WaitsFlag) == 0 ? 0 : Math.Clamp(command.Long("suspendTimeoutMillis"), 0, WaitMsMax));
+        var header = new PullHeader(request.Command);
+        var (offset, deadlineMs) = (header.Offset, node.MonotonicMs + Math.Min(header.WaitMs, WaitMsMax));
         var queue = topics.QueueOf(request, AclOperation.Read);
-        var group = groups.Enter(request, Names.KafkaGroup(command["consumerGroup"]));
+        var group = groups.Enter(request, Names.KafkaGroup(request.Command["consumerGroup"]));
         if (group.View is null)
             await group.FlushAsync();
-        var revision = group.Revision;
-        var filter = FilterOf(request, group, queue, flags);
-        request.Reserve(filter.Expression.Length * MessageFilter.BytesPerCharacter);
-        if (group.View?.IsPaused == true || !queue.Exists || node.Image.IsHidden(queue.Topic))
+        var (revision, member) = (group.Revision, group.MemberOf(request.Client));
+        var filter = FilterOf(header, group, member, queue);
+        var others = SharesQueues(header, member, queue) ? group.ShareFilter(request.Client, filter) : [];
+        request.Reserve(
+            (filter.Expression.Length + others.Sum(other => other.Subscription.Expression.Length)) * MessageFilter.BytesPerCharacter
+        );
+        var isReadable = queue.Exists && !node.Image.IsHidden(queue.Topic);
+        if (
+            isReadable
+            && MayHaveGuessed(request, header, member)
+            && !group.HasPositionIn(request.Client, queue)
+            && await _starts.FindAsync(request, group.Id, queue) is { } start
+            && start != offset
+        )
+            return Respond(ResponseCode.OffsetMoved, start);
+        if (group.View?.IsPaused == true || !isReadable)
         {
-            await WaitUntilReadableAsync(request, queue, deadlineMs);
+            await WaitAsync(request, deadlineMs, until: () => node.Image.FindTopic(queue.Topic) is not null);
             return Respond(ResponseCode.NoNewMessage, offset);
         }
 
-        long? committed = (flags & CommitsFlag) != 0 && command.Long("commitOffset") is >= 0 and var given ? given : null;
         if (!group.TryUse(request.Client, queue))
         {
-            if (await FindRestartAsync(request, group, queue) is var restart && (restart != offset || committed > restart))
+            var restart = await _starts.FindRestartAsync(request, group.Id, queue);
+            if (restart != offset || (header.Commit > restart && !request.Command.Dialect.RetainsCommitAfterMove))
                 return Respond(ResponseCode.OffsetMoved, restart);
             group.Forget(request.Client, queue);
         }
 
-        if (group.FollowReset(request.Client, queue, offset, committed) is { } reset)
+        if (group.AcceptPosition(request.Client, queue, offset, header.Commit) is { } reset)
             return Respond(ResponseCode.OffsetMoved, reset);
-        if (committed is not null)
-            group.Commit(request.Client, queue, committed.Value);
-        var pulled = await ReadAsync(request, queue, filter, deadlineMs, () =>
+        var pulled = await ReadAsync(request, header, queue, filter, others, deadlineMs, () =>
             group.Revision == revision && group.TryUse(request.Client, queue)
         );
+        var isBlocked = pulled.WantedBy >= 0 && pulled.NextOffset == offset;
+        if (isBlocked)
+            await WaitAsync(request, Math.Min(deadlineMs, node.MonotonicMs + RocketMqContext.WaitMsMax), until: () =>
+                group.Revision != revision
+            );
         if (group.Revision != revision)
             return Respond(ResponseCode.NoNewMessage, offset);
+        if (isBlocked)
+            throw Blocked(queue, offset, others[pulled.WantedBy]);
         if (pulled.ErrorCode == ErrorCode.OffsetOutOfRange)
             return await CorrectAsync(request, group, queue, offset);
         node.Metrics.OnDelivered(pulled.Count);
@@ -95,78 +113,100 @@ internal sealed class PullHandler(
             Body = pulled?.Messages ?? default,
         };
 
-    /// <summary>Returns the subscription in the pull, or else in the connection's last heartbeat. Own retries are not filtered.</summary>
-    private static RocketMqGroup.Subscription FilterOf(Request request, LocalGroup group, MessageQueue queue, int flags) =>
-        (flags & HasFilterClassFlag) != 0 ? throw RemotingException.Unsupported("filter classes")
-        : RocketMqTopics.IsRetry(queue.Topic) && RocketMqTopics.GroupOf(queue.Topic) == group.Id ? new()
-        : (flags & HasSubscriptionFlag) != 0
-            ? Heartbeat.SubscriptionOf(
-                queue.Topic,
-                request.Command.Optional("expressionType"),
-                request.Command.Optional("subscription") ?? ""
-            )
-        : group.MemberOf(request.Client)?.Subscriptions.Find(subscription => subscription.Topic == queue.Topic)
-            ?? throw new RemotingException(
-                ResponseCode.NoSubscription,
-                $"No heartbeat on this connection has subscribed to {Names.WireTopic(queue.Topic)}."
-            );
+    private static RemotingException Blocked(MessageQueue queue, long offset, MemberList.Filter other) =>
+        new(
+            ResponseCode.SystemError,
+            $"Cannot skip offset {offset} of {queue}, because the member {other.ClientId} subscribes to that message. "
+                + "Give all members of the group the same subscription, or use a separate group for each subscription."
+        );
 
-    /// <summary>Waits for one interval, and longer for a missing topic, so that the client does not spin.</summary>
-    private async Task WaitUntilReadableAsync(Request request, MessageQueue queue, long deadlineMs)
+    /// <summary>Returns the subscription in the pull, or else in the connection's last heartbeat. Own retries are not filtered.</summary>
+    private static RocketMqGroup.Subscription FilterOf(
+        PullHeader header,
+        LocalGroup group,
+        RocketMqGroup.Client? member,
+        MessageQueue queue
+    ) =>
+        RocketMqTopics.IsRetry(queue.Topic) && RocketMqTopics.GroupOf(queue.Topic) == group.Id
+            ? new()
+            : header.SubscriptionTo(queue.Topic)
+                ?? member?.Subscriptions.Find(subscription => subscription.Topic == queue.Topic)
+                ?? throw new RemotingException(
+                    ResponseCode.NoSubscription,
+                    $"No heartbeat on this connection has subscribed to {Names.WireTopic(queue.Topic)}."
+                );
+
+    /// <summary>Returns false for broadcasting consumers and manual pull consumers, which manage their own positions.</summary>
+    private static bool SharesQueues(PullHeader header, RocketMqGroup.Client? member, MessageQueue queue) =>
+        member is null
+        || (
+            !member.IsBroadcasting
+            && member.Subscriptions.Find(subscription => subscription.Topic == queue.Topic) is { } subscribed
+            && (!subscribed.IsPlaceholder || header.IsLite || member.ConsumeType != Heartbeat.PullConsumer)
+        );
+
+    /// <summary>Returns whether a consumer may lack its group's offset. If it had a positive offset, it would commit it.</summary>
+    private static bool MayHaveGuessed(Request request, PullHeader header, RocketMqGroup.Client? member) =>
+        request.Command.Dialect.IgnoresOffsetQueryFailures
+        && header.Commit is null
+        && (member is null ? header.WaitMs == CppPushWaitMs : member is { ConsumeType: Heartbeat.PushConsumer, IsBroadcasting: false });
+
+    /// <summary>Waits for at least one interval, so that the client does not spin.</summary>
+    private async Task WaitAsync(Request request, long deadlineMs, Func<bool> until)
     {
         while (node.MonotonicMs < deadlineMs && await node.PauseAsync(PollMs))
         {
-            if (request.Client.IsClosed || node.Image.FindTopic(queue.Topic) is not null)
+            if (request.Client.IsClosed || until())
                 return;
         }
     }
 
     private async Task<PulledMessages> ReadAsync(
         Request request,
+        PullHeader header,
         MessageQueue queue,
         RocketMqGroup.Subscription filter,
+        List<MemberList.Filter> others,
         long deadlineMs,
         Func<bool> isWanted
     )
     {
-        var (offset, countMax) = (request.Command.Long("queueOffset"), request.Command.Int("maxMsgNums"));
-        if (countMax <= 0)
-            throw RemotingException.Invalid("The field maxMsgNums must be positive.");
-        var wantedBytes = request.Command.Int("maxMsgBytes", fallback: 0) is > 0 and < BytesMax and var limit ? limit : BytesMax;
+        var (offset, wantedBytes) = (header.Offset, Math.Min(header.BytesMax, BytesMax));
         var bytesMax = Math.Min(wantedBytes, node.Services.Quotas.FetchBytesMax(request.QuotaClient));
         for (var waitMs = 0; await reader.WaitForQuotaAsync(request, deadlineMs); )
         {
             var pull = new PullMessages
             {
                 Offset = offset,
-                CountMax = Math.Min(countMax, CountMax),
+                CountMax = Math.Min(header.CountMax, CountMax),
                 BytesMax = waitMs == 0 ? bytesMax : Math.Min(bytesMax, QueueReader.UnreservedBytes),
                 WaitMs = waitMs,
                 FilterType = filter.Type,
                 Filter = filter.Expression,
+                OtherFilters = others.ConvertAll(other => new PullMessages.OtherFilter
+                {
+                    Type = other.Subscription.Type,
+                    Expression = other.Subscription.Expression,
+                }),
             };
             var pulled = await reader.ReserveAndPullAsync(request, queue, pull);
             waitMs = (int)Math.Min(deadlineMs - node.MonotonicMs, RocketMqContext.WaitMsMax);
-            if (!isWanted() || pulled.ErrorCode != ErrorCode.None || pulled.NextOffset > offset || waitMs <= 0 || request.Client.IsClosed)
+            var hasResult = pulled.ErrorCode != ErrorCode.None || pulled.NextOffset > offset || pulled.WantedBy >= 0;
+            if (!isWanted() || hasResult || waitMs <= 0 || request.Client.IsClosed)
                 return pulled;
         }
 
         return new() { NextOffset = offset };
     }
 
-    /// <summary>Responds to an offset outside the log. A position beyond the end is from another log, so it must skip nothing.</summary>
+    /// <summary>
+    /// Responds to an offset outside the log. A position beyond the end is from another log, and a negative one from a failed offset query,
+    /// so both continue at the committed offset.
+    /// </summary>
     private async Task<Command> CorrectAsync(Request request, LocalGroup group, MessageQueue queue, long offset)
     {
         var range = await reader.LocateAsync(request, queue);
-        var next = offset < range.StartOffset ? range.StartOffset : await FindRestartAsync(request, group, queue);
+        var next = offset >= 0 && offset < range.StartOffset ? range.StartOffset : await _starts.FindRestartAsync(request, group.Id, queue);
         return Respond(ResponseCode.OffsetMoved, next, new() { StartOffset = range.StartOffset, EndOffset = range.EndOffset });
-    }
-
-    /// <summary>Returns where a client with an invalid position continues: at the committed offset, or else at the log start.</summary>
-    private async Task<long> FindRestartAsync(Request request, LocalGroup group, MessageQueue queue)
-    {
-        var committed = await coordinator.FindOffsetAsync(group.Id, queue);
-        var range = await reader.LocateAsync(request, queue);
-        return committed >= range.StartOffset && committed <= range.EndOffset ? committed.Value : range.StartOffset;
     }
 }

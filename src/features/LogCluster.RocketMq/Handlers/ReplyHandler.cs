@@ -29,8 +29,7 @@ internal sealed class ReplyHandler(RocketMqContext node, ClientTable clients)
         )
             return;
         var key = (Names.Identifier(replyTo), Names.Identifier(correlationId));
-        // The Go client specifies seconds.
-        var unitMs = request.Command.Language == "GO" ? 1_000 : 1;
+        var unitMs = request.Command.Dialect.ReplyTimeoutUnitMs;
         var timeoutMs = long.TryParse(message[PropertyNames.ReplyTimeoutMs], CultureInfo.InvariantCulture, out var ttl)
             ? Math.Clamp(ttl + 1, 1, TimeoutMsMax / unitMs) * unitMs
             : RocketMqContext.OneWayRetryMs;

@@ -22,7 +22,7 @@ internal sealed class RetryHandler(
 {
     public const int DefaultRetriesMax = 16;
 
-    /// <summary>The delay level of the first retry: ten seconds.</summary>
+    /// <summary>The delay level of the first retry: ten seconds by default.</summary>
     private const int FirstLevel = 3;
 
     /// <summary>Handles request 36, which names the message by its physical offset.</summary>
@@ -37,10 +37,7 @@ internal sealed class RetryHandler(
         var level = command.Int("delayLevel", fallback: 0) is not 0 and var chosen ? chosen : FirstLevel + (long)message.Attempts;
         message.Attempts = int.CreateSaturating(message.Attempts + 1L);
         var isDead = level < 0 || IsExhausted(message, command.Int("maxReconsumeTimes", fallback: -1));
-        var delay = $"{Math.Min(level, MessageStore.DelayLevelMax)}";
-        if (!isDead)
-            message.Properties[PropertyNames.DelayLevel] = delay;
-        await StoreAsync(request, group, message, isDead ? null : [(QueueHeaders.DelayLevel, delay)]);
+        await StoreAsync(request, group, message, isDead ? null : [store.TimingOf(store.SetRetryLevel(message, level))]);
         return Command.Success();
     }
 

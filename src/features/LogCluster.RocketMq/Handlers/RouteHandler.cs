@@ -21,6 +21,8 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
     public Command GetRoute(Request request)
     {
         var name = request.Command["topic"];
+        if (request.Client.IsUnauthenticated)
+            topics.Find(request, Names.KafkaTopic(name), AclOperation.Describe);
         var (count, hasAliases) = name switch
         {
             Names.DefaultTopic when node.Config.AutoCreateTopicsEnable => (TopicProvisioner.DefaultQueuesMax, true),
@@ -29,7 +31,8 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         };
         if (count == 0)
             return new(ResponseCode.TopicNotFound) { Remark = $"The topic {name} does not exist." };
-        var brokers = routes.For(request.Client.Connection).Take(hasAliases ? int.MaxValue : 1).ToList();
+        var all = routes.For(request.Client.Connection);
+        var brokers = hasAliases ? all : all[..1];
         var queues = brokers.Select(broker => new JsonObject
         {
             ["brokerName"] = broker.Name,
@@ -41,7 +44,7 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         return JsonBodies.Respond(
             new()
             {
-                ["brokerDatas"] = brokers.Select(ToJson).ToJson(),
+                ["brokerDatas"] = brokers.Select(broker => ToJson(broker, replicas: broker.Name == Names.Broker ? all : [])).ToJson(),
                 ["filterServerTable"] = new JsonObject(),
                 ["queueDatas"] = queues.ToJson(),
             }
@@ -53,7 +56,7 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         JsonBodies.Respond(
             new()
             {
-                ["brokerAddrTable"] = new JsonObject { [Names.Broker] = ToJson(routes.For(request.Client.Connection)[0]) },
+                ["brokerAddrTable"] = new JsonObject { [Names.Broker] = ToJson(routes.For(request.Client.Connection)[0], replicas: []) },
                 ["clusterAddrTable"] = new JsonObject { [node.ClusterName] = new JsonArray((JsonNode)Names.Broker) },
             }
         );
@@ -66,6 +69,7 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         return JsonBodies.RespondWithText(
             $"brokerClusterName={node.ClusterName}\nbrokerName={Names.Broker}\nautoCreateTopicEnable={creates}\n"
                 + "brokerId=0\nautoCreateSubscriptionGroup=true\nenablePropertyFilter=true\ntraceTopicEnable=true\n"
+                + $"messageDelayLevel={node.DelayLevels.Text}\n"
         );
     }
 
@@ -98,10 +102,16 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics, 
         );
     }
 
-    private JsonObject ToJson(RouteBroker broker) =>
+    /// <summary>Describes a broker. Consumers send their heartbeats to its replicas too, so they remain members if it fails.</summary>
+    private JsonObject ToJson(RouteBroker broker, List<RouteBroker> replicas) =>
         new()
         {
-            ["brokerAddrs"] = new JsonObject { ["0"] = $"{broker.Address}" },
+            ["brokerAddrs"] = replicas
+                .Prepend(broker)
+                .Select(one => one.Address)
+                .Distinct()
+                .Index()
+                .ToJson(one => $"{one.Index}", one => $"{one.Item}"),
             ["brokerName"] = broker.Name,
             ["cluster"] = node.ClusterName,
         };

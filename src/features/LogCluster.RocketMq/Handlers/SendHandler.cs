@@ -145,14 +145,14 @@ internal sealed class SendHandler(
         }
     }
 
-    private static bool IsDeferred(SendHeader batch)
+    private bool IsDeferred(SendHeader batch)
     {
         var whole = new Message { Properties = MessageCodec.ReadProperties(batch.Properties) };
         return TakeHalfMark(whole) || TakeTiming(whole).Count > 0;
     }
 
-    private static int LevelOf(Message message) =>
-        (int)Math.Clamp(NumberOf(message, PropertyNames.DelayLevel) ?? 0, 0, MessageStore.DelayLevelMax);
+    /// <summary>Returns a message's delay level. As in RocketMQ, it has no delay unless the level is positive.</summary>
+    private static long LevelOf(Message message) => NumberOf(message, PropertyNames.DelayLevel) ?? 0;
 
     private static bool TakeHalfMark(Message message) =>
         message.Properties.Remove(PropertyNames.IsHalfMessage, out var value) && value.Equals("true", StringComparison.OrdinalIgnoreCase);
@@ -161,9 +161,9 @@ internal sealed class SendHandler(
     /// Returns the exchange header for a message's delay or timer; none if the message is due now. As in RocketMQ, consumers see the delay
     /// level, but a forwarded message does not repeat its timer.
     /// </summary>
-    private static List<(string, string)> TakeTiming(Message message)
+    private List<(string, string)> TakeTiming(Message message)
     {
-        List<(string, string)> timing = LevelOf(message) is > 0 and var level ? [(QueueHeaders.DelayLevel, $"{level}")] : [];
+        List<(string, string)> timing = LevelOf(message) is > 0 and var level ? [store.TimingOf(level)] : [];
         foreach (var (property, header, unitMs) in Timers)
         {
             if (timing is [] && NumberOf(message, property) is > 0 and var time)
@@ -188,6 +188,8 @@ internal sealed class SendHandler(
         var isHalf = TakeHalfMark(message);
         if ((isHalf || (header.SystemFlags & UncommittedFlag) != 0) && !isRetry)
             throw RemotingException.Unsupported("transactional messages for a retry topic");
+        if (isRetry)
+            store.SetRetryLevel(message, LevelOf(message));
         // Consumers take the message for one of that topic.
         if (message[PropertyNames.RetryTopic] is { } origin)
             topics.Find(request, Names.KafkaTopic(origin), AclOperation.Read);

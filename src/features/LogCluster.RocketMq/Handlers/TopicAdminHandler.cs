@@ -36,6 +36,12 @@ internal sealed class TopicAdminHandler(
             throw RemotingException.Unsupported("different read and write queue counts");
         if ((command.Int("perm") & RouteHandler.ReadWrite) != RouteHandler.ReadWrite)
             throw RemotingException.Unsupported("read-only and write-only topics; use ACLs");
+        if (command.Flag("order"))
+            throw RemotingException.Unsupported("the topic setting order, which ordered messages do not require; omit it");
+        if (command.Int("topicSysFlag", fallback: 0) != 0)
+            throw RemotingException.Unsupported("unit topics; omit topicSysFlag");
+        if (command.Optional("topicFilterType") is not (null or "SINGLE_TAG"))
+            throw RemotingException.Unsupported("a topicFilterType other than SINGLE_TAG");
         if (
             command.Optional("attributes")?.Split(',').Except(NeutralAttributes, StringComparer.OrdinalIgnoreCase).FirstOrDefault() is
             { } attribute

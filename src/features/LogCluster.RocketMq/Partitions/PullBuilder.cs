@@ -6,7 +6,7 @@ namespace LogCluster.RocketMq.Partitions;
 
 /// <summary>
 /// Filters and encodes the messages of one pull, within its limits. Invariant: every matching message between the requested offset and
-/// the next offset is in the response. Not thread-safe.
+/// the next offset is in the response, and no skipped message matches the filter of another member. Not thread-safe.
 /// </summary>
 internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisposable
 {
@@ -18,14 +18,18 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
     /// <summary>Parsed for the first message, so that a waiting pull holds only the text.</summary>
     private MessageFilter? _filter;
 
+    private List<MessageFilter>? _otherFilters;
+    private long _otherSteps;
+
     public PulledMessages Response { get; } = new() { NextOffset = pull.Offset };
 
     public bool IsFull =>
         Response.Count >= pull.CountMax
         || Response.NeededBytes > 0
+        || Response.WantedBy >= 0
         || Response.NextOffset >= pull.EndOffset
         || Response.ScannedBytes >= ScannedBytesMax
-        || _filter?.Steps >= FilterStepsMax;
+        || _filter?.Steps + _otherSteps >= FilterStepsMax;
 
     /// <summary>Adds the messages of a range. Returns false if the response is full before the last one.</summary>
     public bool TryAdd(DecodedRange range)
@@ -76,9 +80,21 @@ internal sealed class PullBuilder(PullMessages pull, MessageCodec codec) : IDisp
             codec.Write(_messages, message);
             Response.Count++;
         }
+        else if (IsWantedByOthers(message))
+            return false;
 
         Response.ScannedBytes += size;
         Response.NextOffset++;
         return true;
+    }
+
+    private bool IsWantedByOthers(Message message)
+    {
+        if (pull.OtherFilters.Count == 0)
+            return false;
+        _otherFilters ??= pull.OtherFilters.ConvertAll(other => new MessageFilter(other.Type, other.Expression));
+        Response.WantedBy = _otherFilters.FindIndex(other => other.Matches(message) || other.IsExceeded);
+        _otherSteps = _otherFilters.Sum(other => other.Steps);
+        return Response.WantedBy >= 0;
     }
 }

@@ -4,6 +4,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol.Rpc;
+using LogCluster.RocketMq.Wire;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.RocketMq.Runtime;
@@ -53,6 +54,16 @@ internal sealed class RocketMqContext : FeatureRuntime
     public NodeLinks Links { get; }
 
     public string ClusterName => field ??= Host.Node.Config.RocketmqClusterName!;
+
+    /// <summary>The current delay levels. Throws <see cref="RemotingException"/> if the setting is invalid.</summary>
+    public RocketMqDelayLevels DelayLevels =>
+        field is { } known && known.Text == Config.RocketmqDelayLevels
+            ? known
+            : field = RocketMqDelayLevels.TryParse(Config.RocketmqDelayLevels)
+                ?? throw new RemotingException(
+                    ResponseCode.SystemError,
+                    $"The setting {RocketMqDelayLevels.Key} must list {RocketMqDelayLevels.Format}."
+                );
 
     public override MetadataImage Image => IncomingImage;
 

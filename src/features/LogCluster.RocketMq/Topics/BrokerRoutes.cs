@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using System.IO.Hashing;
+using System.Text;
 using LogCluster.Node.Clients;
 using LogCluster.Node.Settings;
 using LogCluster.RocketMq.Runtime;
@@ -8,8 +10,9 @@ namespace LogCluster.RocketMq.Topics;
 
 /// <summary>
 /// Decides which brokers a route names (decision 0045). Clients refresh routes only every 30 s, but retry a failed send at once on another
-/// broker name. A route therefore names this node as <c>broker-a</c>, and each other node as a write-only alias of the same queues. Nodes
-/// announce their addresses in the background, so a route never waits for a peer. Thread-safe.
+/// broker name. A route therefore names one node as <c>broker-a</c>, and each other node as a write-only alias of the same queues. Some
+/// clients use their name servers in turn, so all nodes select that node by the same rendezvous hash of the client's host. Nodes announce
+/// their addresses in the background, so a route never waits for a peer. Thread-safe.
 /// </summary>
 internal sealed class BrokerRoutes
 {
@@ -60,8 +63,16 @@ internal sealed class BrokerRoutes
         if (live.Count == 0)
             return [own];
         // A node that cannot reach a controller may be cut off from the leaders too.
-        var first = _isLeaving || _node.Services.Gate.IsInDoubt ? live[_node.Self.Value % live.Count] : own;
-        return [first, .. others.Select((peer, index) => (peer ?? live[index % live.Count]) with { Name = $"{Names.Broker}-{index + 1}" })];
+        if (!_isLeaving && !_node.Services.Gate.IsInDoubt)
+            live.Add(own);
+        var host = Encoding.UTF8.GetBytes(connection.Remote.Host);
+        var ranked = live.OrderBy(broker => (XxHash3.HashToUInt64(host, seed: broker.Node.Value), broker.Node.Value)).ToList();
+        // A live node replaces each absent one, so that the number of queues that a producer sees does not change.
+        return
+        [
+            ranked[0],
+            .. Enumerable.Range(1, others.Count).Select(index => ranked[index % ranked.Count] with { Name = $"{Names.Broker}-{index}" }),
+        ];
 
         RouteBroker? Find(BrokerImage broker) =>
             broker.IsActive

@@ -28,12 +28,15 @@ internal sealed class Command(int code)
 
     public string Language { get; set; } = "JAVA";
 
+    public Dialect Dialect => Dialect.Of(Language);
+
     /// <summary>Whether the header has RocketMQ's binary encoding instead of JSON.</summary>
     public bool IsBinary { get; set; }
 
     public string? Remark { get; set; }
 
-    public Dictionary<string, string> Fields { get; } = new(StringComparer.Ordinal);
+    /// <summary>The custom header fields. Their names match in any case.</summary>
+    public Dictionary<string, string> Fields { get; } = new(StringComparer.OrdinalIgnoreCase);
 
     public ReadOnlyMemory<byte> Body { get; set; }
 

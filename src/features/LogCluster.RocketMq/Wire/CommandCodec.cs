@@ -85,18 +85,19 @@ internal static class CommandCodec
     {
         try
         {
-            var (command, hasCode) = (new Command(code: -1), false);
+            var (command, hasCode) = (new Command(code: 0), false);
             var json = new Utf8JsonReader(header);
             json.Read();
             while (json.Read() && json.TokenType == JsonTokenType.PropertyName)
             {
-                var name = json.GetString();
+                var name = json.GetString()!.ToLowerInvariant();
                 hasCode |= name == "code";
                 if (json.Read() && json.TokenType != JsonTokenType.Null)
                     ReadJsonValue(ref json, name, command);
             }
 
-            return hasCode ? command : throw Malformed("has no code");
+            // Some serializers omit zeros, such as the code of a successful response.
+            return hasCode || command.IsResponse ? command : throw Malformed("has no code");
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException)
         {
@@ -104,7 +105,7 @@ internal static class CommandCodec
         }
     }
 
-    private static void ReadJsonValue(ref Utf8JsonReader json, string? name, Command command)
+    private static void ReadJsonValue(ref Utf8JsonReader json, string name, Command command)
     {
         switch (name)
         {
@@ -121,12 +122,13 @@ internal static class CommandCodec
                 command.Version = json.GetInt32();
                 break;
             case "language":
-                command.Language = ScalarOf(ref json) is var language && Languages.Contains(language) ? language : "OTHER";
+                command.Language =
+                    ScalarOf(ref json).ToUpperInvariant() is var language && Languages.Contains(language) ? language : "OTHER";
                 break;
             case "remark":
                 command.Remark = json.GetString();
                 break;
-            case "extFields" when json.TokenType == JsonTokenType.StartObject:
+            case "extfields" when json.TokenType == JsonTokenType.StartObject:
                 while (json.Read() && json.TokenType == JsonTokenType.PropertyName)
                 {
                     var field = json.GetString()!;

@@ -13,7 +13,10 @@ internal sealed record Heartbeat(
     List<RemotingException> Errors
 )
 {
-    private static readonly string[] ConsumeTypes = ["CONSUME_ACTIVELY", "CONSUME_PASSIVELY", "CONSUME_POP"];
+    public const string PullConsumer = "CONSUME_ACTIVELY";
+    public const string PushConsumer = "CONSUME_PASSIVELY";
+
+    private static readonly string[] ConsumeTypes = [PullConsumer, PushConsumer, "CONSUME_POP"];
     private static readonly string[] MessageModels = ["BROADCASTING", "CLUSTERING"];
 
     private static readonly string[] StartPositions =
@@ -37,11 +40,14 @@ internal sealed record Heartbeat(
             try
             {
                 var client = describe(heartbeat.ClientId);
-                client.ConsumeType = Choice(consumer, "consumeType", ConsumeTypes) ?? ConsumeTypes[0];
+                client.ConsumeType = Choice(consumer, "consumeType", ConsumeTypes) ?? PullConsumer;
                 client.ConsumeFromWhere = Choice(consumer, "consumeFromWhere", StartPositions) ?? StartPositions[0];
                 client.IsBroadcasting = Choice(consumer, "messageModel", MessageModels) == MessageModels[0];
                 var subscriptions = consumer.Items("subscriptionDataSet").Select(ReadSubscription);
                 client.Subscriptions = [.. subscriptions.DistinctBy(subscription => subscription.Topic, StringComparer.Ordinal)];
+                var dialect = Dialect.Of(client.Language);
+                if (dialect.OmitsFiltersFromHeartbeats || (dialect.HasManualPullConsumer && client.ConsumeType == PullConsumer))
+                    client.Subscriptions.ForEach(subscription => subscription.IsPlaceholder = MatchesAll(subscription));
                 heartbeat.Consumers.Add((Names.KafkaGroup(consumer.Text("groupName")), client));
             }
             catch (RemotingException e)
@@ -57,6 +63,8 @@ internal sealed record Heartbeat(
         json.Text("classFilterMode") == "true"
             ? throw RemotingException.Unsupported("filter classes")
             : SubscriptionOf(Names.KafkaTopic(json.Text("topic")), json.Text("expressionType"), json.Text("subString"));
+
+    public static bool MatchesAll(RocketMqGroup.Subscription subscription) => subscription.Expression.AsSpan().Trim() is "" or "*";
 
     /// <summary>Validates a subscription. Throws <see cref="RemotingException"/> with the position of a syntax error.</summary>
     public static RocketMqGroup.Subscription SubscriptionOf(string topic, string? type, string expression)

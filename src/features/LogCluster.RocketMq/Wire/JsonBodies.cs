@@ -1,10 +1,14 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
 namespace LogCluster.RocketMq.Wire;
 
-/// <summary>Reads and writes the JSON bodies of requests and responses. Invalid input throws <see cref="RemotingException"/>.</summary>
+/// <summary>
+/// Reads and writes the JSON bodies of requests and responses. It is as lenient as RocketMQ 4: member names match in any case, numbers may
+/// be quoted, and a missing member has its zero value. Invalid input throws <see cref="RemotingException"/>.
+/// </summary>
 internal static class JsonBodies
 {
     private const int BodyBytesMax = 1 << 20;
@@ -19,23 +23,33 @@ internal static class JsonBodies
             using var document = JsonDocument.Parse(request.Body);
             return read(document.RootElement);
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException or KeyNotFoundException or FormatException)
+        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException or OverflowException)
         {
             throw RemotingException.Invalid("The request body is not the expected JSON object.");
         }
     }
 
-    /// <summary>Returns a member as text, also if it is a number or a boolean; empty if it is missing or null.</summary>
+    /// <summary>Returns a member of an object; null if it is missing or null.</summary>
+    public static JsonElement? Member(this JsonElement json, string name)
+    {
+        if (!json.TryGetProperty(name, out var value))
+            value = json.EnumerateObject().FirstOrDefault(member => member.Name.Equals(name, StringComparison.OrdinalIgnoreCase)).Value;
+        return value.ValueKind is JsonValueKind.Undefined or JsonValueKind.Null ? null : value;
+    }
+
+    /// <summary>Returns a member as text, also if it is a number or a boolean; empty if it is missing.</summary>
     public static string Text(this JsonElement json, string name) =>
-        !json.TryGetProperty(name, out var value) ? ""
-        : value.ValueKind is JsonValueKind.String or JsonValueKind.Null ? value.GetString() ?? ""
+        json.Member(name) is not { } value ? ""
+        : value.ValueKind == JsonValueKind.String ? value.GetString()!
         : value.GetRawText();
 
-    /// <summary>Returns the elements of an array member; none if it is missing or null.</summary>
+    /// <summary>Returns an integer member; 0 if it is missing.</summary>
+    public static int Int(this JsonElement json, string name) =>
+        json.Text(name) is [_, ..] digits ? int.Parse(digits, CultureInfo.InvariantCulture) : 0;
+
+    /// <summary>Returns the elements of an array member; none if it is missing.</summary>
     public static IEnumerable<JsonElement> Items(this JsonElement json, string name) =>
-        json.TryGetProperty(name, out var value) && value.ValueKind != JsonValueKind.Null
-            ? value.EnumerateArray()
-            : Enumerable.Empty<JsonElement>();
+        json.Member(name)?.EnumerateArray() ?? Enumerable.Empty<JsonElement>();
 
     public static JsonArray ToJson(this IEnumerable<JsonNode> items) => new(items.ToArray());
 

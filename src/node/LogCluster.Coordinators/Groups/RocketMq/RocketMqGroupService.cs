@@ -158,6 +158,7 @@ public sealed class RocketMqGroupService(GroupCoordinator groups)
             CommitResults = errors.ConvertAll(error => new MemberList.CommitResult { ErrorCode = error }),
             ClientIds = [.. members.Connected.Select(member => member.Id)],
             Users = [.. members.Connected.Select(member => member.User)],
+            Filters = RocketMqSubscriptions.FiltersOf(members.Connected),
             Resets = [.. RocketMqOffsets.PositionsOf(entry.Offsets.All.Where(one => one.Offset.ReplacedUnderHold is not null), decision)],
         };
     }

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Coordinators.Groups.RocketMq;
 
@@ -26,6 +27,16 @@ internal sealed class RocketMqMember(string id, string user, string host)
     /// <summary>The client's description from its heartbeats; null while it is disconnected.</summary>
     public RocketMqGroup.Client? Client => _reports.Values.FirstOrDefault().Report?.Client;
 
+    /// <summary>The known filter for each topic whose queues the member shares with its group.</summary>
+    public IEnumerable<RocketMqGroup.Subscription> Filters =>
+        Client is { IsBroadcasting: false } client
+            ? client
+                .Subscriptions.Where(subscription => !subscription.IsPlaceholder)
+                .Concat(_reports.Values.SelectMany(one => one.Report.PulledFilters))
+                .Where(filter => !RocketMqTopics.IsRetry(filter.Topic))
+                .DistinctBy(filter => filter.Topic, StringComparer.Ordinal)
+            : [];
+
     public SortedDictionary<TopicPartition, QueueLease> Locks { get; } = [];
 
     /// <summary>Rebuilds a member after a failover, with a full session and the given lock expiry time.</summary>
@@ -38,19 +49,25 @@ internal sealed class RocketMqMember(string id, string user, string host)
             member.Locks[new(held.Topic, held.Partition)] = new(
                 held.Connection,
                 held.RequestId,
+                held.StartedAtMs,
                 locksExpireMs,
                 held.HasEarlierGrant ? locksExpireMs : monotonicMs
             );
         if (!data.IsConnected)
             return member;
         var topics = ConsumerProtocol.ReadSubscription(stored.MetadataOf(ConsumerProtocol.RocketMq))?.Topics ?? [];
+        // The filters are not stored. If they differed, the member may want any message until its node reports it again.
+        var isPlaceholder = data.DifferingSubscriptions.Length == 0;
         var report = new MemberReport.Member
         {
             Client = new()
             {
                 Id = stored.Id,
                 IsBroadcasting = data.IsBroadcasting,
-                Subscriptions = [.. topics.Select(topic => new RocketMqGroup.Subscription { Topic = topic })],
+                Subscriptions =
+                [
+                    .. topics.Select(topic => new RocketMqGroup.Subscription { Topic = topic, IsPlaceholder = isPlaceholder }),
+                ],
             },
             Queues = [.. assignment.Partitions().Select(one => new RocketMqGroup.Queue { Topic = one.Topic, Partition = one.Partition })],
         };
@@ -75,7 +92,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
     }
 
     /// <summary>Encodes the member like a Kafka consumer, whose assignment lists the queues that it pulls.</summary>
-    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused, long monotonicMs)
+    public GroupMetadataValue.MemberMetadata ToRecord(bool isPaused, bool subscriptionsDiffer, long monotonicMs)
     {
         var pulled = _reports.Values.SelectMany(one => one.Report.Queues, (_, queue) => new TopicPartition(queue.Topic, queue.Partition));
         var data = new RocketMqMemberData
@@ -83,6 +100,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
             User = user,
             IsConnected = IsConnected,
             IsBroadcasting = Client?.IsBroadcasting == true,
+            DifferingSubscriptions = subscriptionsDiffer ? RocketMqSubscriptions.Describe(this) : "",
         };
         foreach (var (queue, held) in Locks)
             data.Locks.Add(
@@ -92,6 +110,7 @@ internal sealed class RocketMqMember(string id, string user, string host)
                     Partition = queue.Partition,
                     Connection = held.Connection,
                     RequestId = held.RequestId,
+                    StartedAtMs = held.StartedAtMs,
                     HasEarlierGrant = held.EarlierGrantsExpireMs > monotonicMs,
                 }
             );

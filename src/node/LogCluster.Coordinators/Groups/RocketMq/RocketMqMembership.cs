@@ -64,15 +64,12 @@ internal sealed class RocketMqMembership
     {
         if (Admit(request.Client, decision) is not { } member)
             return [];
+        var origin = new LockOrigin(ConnectionOf(request.Client), request.ConnectedAtMs, request.RequestId);
         var granted = request.Queues.FindAll(queue => (HolderOf(new(queue.Topic, queue.Partition)) ?? member) == member);
         foreach (var queue in granted.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
             var held = member.Locks.GetValueOrDefault(queue, QueueLease.None);
-            member.Locks[queue] = held.Renewed(
-                ConnectionOf(request.Client),
-                request.RequestId,
-                decision.Timers.ElapsedMs + GroupRules.QueueLockMs
-            );
+            member.Locks[queue] = held.Renewed(origin, decision.Timers.ElapsedMs + GroupRules.QueueLockMs);
         }
 
         Store(decision, isForced: granted.Count > 0);
@@ -84,12 +81,10 @@ internal sealed class RocketMqMembership
     {
         if (Admit(request.Client, decision) is not { } member)
             return;
+        var origin = new LockOrigin(ConnectionOf(request.Client), request.ConnectedAtMs, request.RequestId);
         foreach (var queue in request.Queues.Select(queue => new TopicPartition(queue.Topic, queue.Partition)))
         {
-            if (
-                member.Locks.TryGetValue(queue, out var held)
-                && decision.Rules.MayUnlock(held.Precedes(ConnectionOf(request.Client), request.RequestId))
-            )
+            if (member.Locks.TryGetValue(queue, out var held) && decision.Rules.MayUnlock(held.Precedes(origin)))
                 member.Locks[queue] = held.Released();
         }
 
@@ -133,7 +128,8 @@ internal sealed class RocketMqMembership
         var locked = new HashSet<TopicPartition>();
         Invariant.Check(_members.Values.SelectMany(member => member.Locks.Keys).All(locked.Add));
         ScheduleExpiry(decision);
-        var members = _members.Values.Select(member => member.ToRecord(isPaused: _pausedSinceMs is not null, monotonicMs)).ToList();
+        var (isPaused, subscriptionsDiffer) = (_pausedSinceMs is not null, RocketMqSubscriptions.Differ(Connected));
+        var members = _members.Values.Select(member => member.ToRecord(isPaused, subscriptionsDiffer, monotonicMs)).ToList();
         if (isForced || members.Count != _group.Members.Count || !members.TrueForAll(IsStored))
             decision.Apply(GroupRecords.Group(_group.Id, RecordOf(members, _group.Generation, decision.TimestampMs)));
         Invariant.Check(_group.IsRocketMq && _group.Members.Count == _members.Count);
