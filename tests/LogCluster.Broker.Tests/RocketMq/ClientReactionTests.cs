@@ -113,6 +113,10 @@ public sealed class ClientReactionTests : IDisposable
     }
 
     [Fact]
+    public void A_broadcasting_Cpp_consumer_retains_its_position_on_a_new_connection() =>
+        Run("CPP", async client => Assert.Equal(["d"], BodiesOf(await client.PullAsync("g", "t", 3, CppPush))));
+
+    [Fact]
     public void A_NewLife_consumer_whose_offset_query_has_failed_moves_to_the_committed_offset() => Run("DOTNET", async client =>
         {
             await client.CommitAsync("g", "t", 2);

@@ -1,5 +1,4 @@
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 using LogCluster.RocketMq.Wire;
 using LogCluster.Simulation.RocketMq;

@@ -61,7 +61,7 @@ internal sealed class PullHandler(
             isReadable
             && MayHaveGuessed(request, header, member)
             && !group.HasPositionIn(request.Client, queue)
-            && await _starts.FindAsync(request, group.Id, queue) is { } start
+            && await FindStartAsync(request, group, member, queue) is { } start
             && start != offset
         )
             return Respond(ResponseCode.OffsetMoved, start);
@@ -150,6 +150,10 @@ internal sealed class PullHandler(
         request.Command.Dialect.IgnoresOffsetQueryFailures
         && header.Commit is null
         && (member is null ? header.WaitMs == CppPushWaitMs : member is { ConsumeType: Heartbeat.PushConsumer, IsBroadcasting: false });
+
+    /// <summary>Returns the group's offset. A consumer without a heartbeat may be broadcasting, so only a stored commit moves it.</summary>
+    private Task<long?> FindStartAsync(Request request, LocalGroup group, RocketMqGroup.Client? member, MessageQueue queue) =>
+        member is null ? coordinator.FindCommitAsync(group.Id, queue) : _starts.FindAsync(request, group.Id, queue);
 
     /// <summary>Waits for at least one interval, so that the client does not spin.</summary>
     private async Task WaitAsync(Request request, long deadlineMs, Func<bool> until)

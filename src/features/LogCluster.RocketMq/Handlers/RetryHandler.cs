@@ -81,8 +81,8 @@ internal sealed class RetryHandler(
     }
 
     /// <summary>
-    /// Returns the topics that may contain a failed message, the most likely first. The C++ client names none, and a listener that forwards
-    /// a message changes its topic. Only a message id can decide between several topics.
+    /// Returns the topics that may contain a failed message, the most likely first. Older C++ clients name none, and a listener that
+    /// forwards a message changes its topic. Only a message id can decide between several topics.
     /// </summary>
     private IEnumerable<string> SourcesOf(Request request, string group, PhysicalOffset position, bool hasId)
     {
