@@ -190,6 +190,10 @@ public static class FindingText
                     + "lower offsets.retention.minutes, or give the broker more memory",
             Finding.GroupUnwell f => GroupStatusText.Of(f.Group).ToString(),
             Finding.GroupsUnserved f => Advice.Unserved(Excerpt.OfNames([.. f.Groups])),
+            Finding.SubscriptionsDiffer f =>
+                $"the members of {f.Group} have different subscriptions, so some of its messages may not be consumed: "
+                    + string.Join("; ", f.Members.Select(members => $"{members.Key} for {Excerpt.OfNames([.. members])}"))
+                    + ". Give all members the same subscription, or use a separate group for each subscription",
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
                 + (
                     f.Missing.Count > 0

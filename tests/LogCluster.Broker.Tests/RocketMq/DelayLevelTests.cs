@@ -59,6 +59,7 @@ public sealed class DelayLevelTests : IDisposable
         {
             using var kafka = await _broker.ConnectAsync();
             await client.CallAsync(SendOf("t", "m", "DELAY=3")).ExpectAsync(ResponseCode.MessageIllegal);
+            Assert.NotEqual(ErrorCode.None, await SetLevelsAsync(kafka, "1s,2s"));
             Assert.Equal(ErrorCode.None, await SetLevelsAsync(kafka, "1s 2s 7s"));
             await client.SendAsync("t", "m", "DELAY=3");
             await ExpectAfterAsync(client, "t", seconds: 7);

@@ -41,6 +41,21 @@ public sealed class RocketMqMaintenanceTests : IDisposable
         );
 
     [Fact]
+    public void Health_names_the_members_whose_subscriptions_differ() =>
+        Run(
+            async (client, admin) =>
+            {
+                using var next = await _broker.OpenRocketMqAsync("next", "admin");
+                await client.SubscribeAsync("g", "t", "paid");
+                await next.SubscribeAsync("g", "t", "paid||refunded");
+                var finding = Assert.Single((await CheckAsync(admin)).OfType<Finding.SubscriptionsDiffer>());
+                Assert.Equal(["client", "next"], finding.Members["t (paid)"].Concat(finding.Members["t (paid||refunded)"]));
+                await client.SubscribeAsync("g", "t", "refunded||paid");
+                Assert.Empty((await CheckAsync(admin)).OfType<Finding.SubscriptionsDiffer>());
+            }
+        );
+
+    [Fact]
     public void Retries_follow_the_durability_of_a_further_source_and_health_reports_their_lower_replication_factor()
     {
         using var cluster = TestCluster.Combined(

@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Configuration;
 
@@ -84,6 +85,8 @@ public static class ConfigRelations
             || !name.All(one => char.IsAsciiLetterOrDigit(one) || one is '-' or '_')
         )
             yield return $"{Shown("rocketmq.cluster.name")} must have 1 to 64 letters, digits, '-' or '_'.";
+        if (RocketMqDelayLevels.TryParse(config.RocketmqDelayLevels) is null)
+            yield return $"{Shown(RocketMqDelayLevels.Key)} must list {RocketMqDelayLevels.Format}.";
         var topic = new TopicConfigs(config, TopicConfigs.NoOverrides);
         if (topic.RetentionMs == 0)
             yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records immediately. -1 means no limit.";

@@ -249,6 +249,10 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         {
             Type = ConsumerProtocol.RocketMq,
             Protocol = isBroadcasting ? GroupDescription.Broadcasting : "clustering",
+            DifferingSubscriptions = group
+                .Members.Select(member => (member.MemberId, Subscriptions: DataOf(member)?.DifferingSubscriptions ?? ""))
+                .Where(member => member.Subscriptions.Length > 0)
+                .ToLookup(member => member.Subscriptions, member => member.MemberId, StringComparer.Ordinal),
         };
 
         static RocketMqMemberData? DataOf(DescribeGroupsResponse.DescribedGroupMember member) =>
@@ -306,6 +310,9 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     public bool IsQueue => Type == "share";
 
     public bool IsRocketMq => Type == ConsumerProtocol.RocketMq;
+
+    /// <summary>The members of a RocketMQ group by their subscriptions; null or empty unless those differ.</summary>
+    internal ILookup<string, string>? DifferingSubscriptions { get; init; }
 
     /// <summary>Whether each member is a RocketMQ consumer that reads all queues and stores its offsets locally.</summary>
     public bool IsBroadcasting => IsRocketMq && Protocol == Broadcasting;

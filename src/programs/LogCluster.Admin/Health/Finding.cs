@@ -21,6 +21,7 @@ public abstract record Finding
                 or InactiveGroupsUnwell
                 or GroupMemoryFull { IsExhausted: false }
                 or GroupsUnserved
+                or SubscriptionsDiffer
                 or CatalogDropped
                 or AccessKeysDropped
                 or OwnersDropped
@@ -293,6 +294,10 @@ public abstract record Finding
 
     /// <summary>Groups that no coordinator describes, such as the share groups that AMQP creates while share.version is 0.</summary>
     public sealed record GroupsUnserved(IReadOnlyList<string> Groups) : Finding;
+
+    /// <summary>The members of a RocketMQ group have different topics or filters.</summary>
+    /// <param name="Members">The member ids by their subscriptions.</param>
+    public sealed record SubscriptionsDiffer(string Group, ILookup<string, string> Members) : Finding;
 
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 

@@ -45,6 +45,11 @@ internal static class GroupChecks
             problems.Add(new Finding.GroupsUnlisted([.. unlisted.Order(StringComparer.Ordinal)]));
         if (isUnserved[true].Any())
             problems.Add(new Finding.GroupsUnserved([.. isUnserved[true].Select(state => state.Name).Order(StringComparer.Ordinal)]));
+        problems.AddRange(
+            from one in described
+            where one.DifferingSubscriptions is { Count: > 0 }
+            select new Finding.SubscriptionsDiffer(one.Group, one.DifferingSubscriptions!)
+        );
         var queues = described.FindAll(group => group.IsQueue);
         problems.AddRange(await OwnerChecks.RunAsync(admin, queues.Select(queue => ResourceName.Group(queue.Group))));
         foreach (var queue in queues)
