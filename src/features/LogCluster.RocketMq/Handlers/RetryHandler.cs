@@ -22,7 +22,7 @@ internal sealed class RetryHandler(
 {
     public const int DefaultRetriesMax = 16;
 
-    /// <summary>The delay level of the first retry: ten seconds.</summary>
+    /// <summary>The delay level of the first retry: ten seconds by default.</summary>
     private const int FirstLevel = 3;
 
     /// <summary>Handles request 36, which names the message by its physical offset.</summary>
@@ -37,10 +37,7 @@ internal sealed class RetryHandler(
         var level = command.Int("delayLevel", fallback: 0) is not 0 and var chosen ? chosen : FirstLevel + (long)message.Attempts;
         message.Attempts = int.CreateSaturating(message.Attempts + 1L);
         var isDead = level < 0 || IsExhausted(message, command.Int("maxReconsumeTimes", fallback: -1));
-        var delay = $"{Math.Min(level, MessageStore.DelayLevelMax)}";
-        if (!isDead)
-            message.Properties[PropertyNames.DelayLevel] = delay;
-        await StoreAsync(request, group, message, isDead ? null : [(QueueHeaders.DelayLevel, delay)]);
+        await StoreAsync(request, group, message, isDead ? null : [store.TimingOf(store.SetRetryLevel(message, level))]);
         return Command.Success();
     }
 
@@ -84,8 +81,8 @@ internal sealed class RetryHandler(
     }
 
     /// <summary>
-    /// Returns the topics that may contain a failed message, the most likely first. The C++ client names none, and a listener that forwards
-    /// a message changes its topic. Only a message id can decide between several topics.
+    /// Returns the topics that may contain a failed message, the most likely first. Older C++ clients name none, and a listener that
+    /// forwards a message changes its topic. Only a message id can decide between several topics.
     /// </summary>
     private IEnumerable<string> SourcesOf(Request request, string group, PhysicalOffset position, bool hasId)
     {
