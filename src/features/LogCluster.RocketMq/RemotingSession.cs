@@ -68,7 +68,10 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
     /// <summary>Verifies a signature. The Go client signs no name server request, so those reads run as the anonymous user.</summary>
     private async ValueTask AuthenticateAsync(Command command)
     {
-        var isNameServerRead = (RequestCode)command.Code is RequestCode.GetRoute or RequestCode.ListTopics;
+        // Without an authorizer, no ACL could keep a stranger from listing all names.
+        var isNameServerRead =
+            (RequestCode)command.Code is RequestCode.GetRoute
+            || ((RequestCode)command.Code is RequestCode.ListTopics && node.Services.Authorizer.Policy is not null);
         if (isNameServerRead && client.IsUnauthenticated && command.Optional(Signature.AccessKeyField) is null)
             return;
         var outcome = await Connection.VerifySignatureAsync(command.Optional(Signature.AccessKeyField) ?? "", command.IsSignedWith);

@@ -173,6 +173,17 @@ public sealed class RocketMqSecurityTests : IDisposable
         });
 
     [Fact]
+    public void Without_an_authorizer_a_stranger_cannot_list_the_topics()
+    {
+        using var broker = new TestBroker([.. RocketMqRequests.Signed.Where(setting => setting != AclRequests.Closed)]);
+        broker.RunRocketMq(async stranger =>
+        {
+            await stranger.CallAsync(RequestCode.GetRoute, "topic=TBW102").ExpectAsync();
+            await stranger.CallAsync(RequestCode.ListTopics, "").ExpectAsync(ResponseCode.NoPermission, "Authentication failed");
+        });
+    }
+
+    [Fact]
     public void An_unsigned_name_server_connection_is_closed_before_its_authentication_times_out() =>
         _broker.RunRocketMq(async stranger =>
         {
