@@ -80,6 +80,7 @@ public sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePar
         services.Metrics = node.Meter is null ? null : new(node.Meter, queues, node.Config.MetricsGroupsMax);
         Engine = new(services, coordinator, queues);
         Sessions = new(shared.Records, queues, shared.Metadata, node.Live);
+        Leases = new(shared.Records, queues, services);
         StateTopic = shared.TopicOf(SystemTopic.ShareState, _logger.LogShareTopicMissing);
         _starter = new(coordinator, queues, services);
         coordinator.Observer.Register(_starter);
@@ -89,6 +90,8 @@ public sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePar
     public Queueing Engine { get; }
 
     public ShareSessions Sessions { get; }
+
+    public ShareLeases Leases { get; }
 
     public CoordinatorTopic StateTopic { get; }
 

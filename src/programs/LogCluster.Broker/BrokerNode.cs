@@ -129,10 +129,10 @@ public sealed class BrokerNode(
     /// Validates a configuration, and returns it with the node's defaults applied. Throws <see cref="BrokerConfigurationException"/> with a
     /// one-sentence message if the node would not start.
     /// </summary>
-    public static NodeConfig Check(NodeConfig config, string baseDirectory)
+    public static NodeConfig Check(NodeConfig config, string baseDirectory, NodeModules? modules = null)
     {
         _ = (LogLevels.From(config), RackAwareReplicas.IsConfigured(config));
-        var settings = NodeSettings.From(config, baseDirectory, NodeModules.Default.Listeners);
+        var settings = NodeSettings.From(config, baseDirectory, (modules ?? NodeModules.Default).Listeners);
         new NodeAuthentication(config, TimeProvider.System, NullLogger.Instance, meter: null).Open(settings);
         return settings.WithOwnDefaults(config);
     }

@@ -41,6 +41,9 @@ public sealed class NodeModules
             new StandbyModule(),
         ]);
 
+    /// <summary>Returns this list with one more module, such as a feature outside the deterministic zone.</summary>
+    public NodeModules With(INodeModule module) => new([.. All, module]);
+
     /// <summary>Installs each module with its own host, and adds the resulting components to <paramref name="parts"/>.</summary>
     internal void Install(PartEnvironment node, NodeServices services, NodeParts parts, Func<BucketAddress, IObjectStore> openStore)
     {

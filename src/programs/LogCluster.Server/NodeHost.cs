@@ -56,7 +56,7 @@ internal static class NodeHost
                 Version = ServerVersion.Text,
                 Limits = limits,
                 CountOpenFiles = ProcessMetrics.CountOpenFiles,
-                Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
+                Modules = ServerModules.Create(rabbit?.InstallationFor(config)),
                 OpenS3 = static location => new S3Store(location),
             };
             var managed = new TaskCompletionSource();

@@ -51,7 +51,7 @@ internal static class Program
         var config = Load(commandLine, dev, out fault);
         if (config is not null && dev is not null)
         {
-            dev = DevPorts.AddTo(dev, NodeModules.Default.Listeners, config, Console.Out);
+            dev = DevPorts.AddTo(dev, ServerModules.Default.Listeners, config, Console.Out);
             config = Load(commandLine, dev, out fault);
         }
 
@@ -111,7 +111,7 @@ internal static class Program
 
         try
         {
-            config = BrokerNode.Check(config, Environment.CurrentDirectory);
+            config = BrokerNode.Check(config, Environment.CurrentDirectory, ServerModules.Default);
             HttpSide.Check(config);
         }
         catch (BrokerConfigurationException e)

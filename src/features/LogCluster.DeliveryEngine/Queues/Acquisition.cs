@@ -35,6 +35,9 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
     /// </summary>
     public bool IsExcused { get; set; }
 
+    /// <summary>Whether the consumer has chosen the end of this lease, so that automatic renewals do not change it.</summary>
+    public bool IsPostponed { get; init; }
+
     /// <summary>The acquired offsets, as a response lists them.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Ranges { get; } = [];
 
@@ -64,4 +67,8 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
 /// <param name="CompletesBatch">Whether the fetch may exceed the record limit to complete a batch (KIP-1206).</param>
 /// <param name="HasOthers">Whether the fetch has already acquired records from other partitions.</param>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct AcquireLimits(int Records, int Bytes, bool CompletesBatch, bool HasOthers = false);
+public readonly record struct AcquireLimits(int Records, int Bytes, bool CompletesBatch, bool HasOthers = false)
+{
+    /// <summary>The duration of the lock; null for the group's setting.</summary>
+    public int? LockMs { get; init; }
+}

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
@@ -23,6 +24,21 @@ public sealed class GroupRate(string groupId, QueueServices services)
     private double _fraction;
     private long _filledAt = services.Time.GetTimestamp();
     private long? _refreshedAt;
+
+    /// <summary>Acquires records from a queue of the group, within the group's rate limit.</summary>
+    /// <param name="lacksTokens">Whether the rate limit has prevented the attempt.</param>
+    public (ErrorCode Error, Acquisition? Taken) Acquire(SharePartition queue, string memberId, AcquireLimits limits, out bool lacksTokens)
+    {
+        lacksTokens = false;
+        var rate = queue.Group.Settings.RecordsPerSecond;
+        if (rate == 0)
+            return queue.Acquire(memberId, limits);
+        var tokens = Take(limits.Records, rate);
+        lacksTokens = tokens == 0;
+        var result = lacksTokens ? default : queue.Acquire(memberId, limits with { Records = tokens, CompletesBatch = false });
+        Return(tokens - (result.Taken?.Records.Count ?? 0));
+        return result;
+    }
 
     /// <summary>
     /// Takes up to <c>wanted</c> tokens, and returns the number taken. Returns 0 until the group coordinator has reported the group's

@@ -32,6 +32,9 @@ public sealed class MemberLocks
     /// <summary>The monotonic time when the next lock expires.</summary>
     internal long NextEndMs => _locks is [var first, ..] ? first.EndMs : long.MaxValue;
 
+    /// <summary>Whether <see cref="Acquire"/> would lock a record.</summary>
+    internal bool CanAcquire => Candidates().Any();
+
     private QueueSettings Settings => _window.Settings;
 
     /// <summary>
@@ -40,7 +43,7 @@ public sealed class MemberLocks
     /// </summary>
     public Acquisition? Acquire(string memberId, AcquireLimits limits)
     {
-        var taken = NewLock(memberId);
+        var taken = NewLock(memberId, limits.LockMs);
         foreach (var record in InheritedBy(memberId) is [_, ..] inherited ? inherited : Candidates())
         {
             var last = taken.Records.Count > 0 ? taken.Records[^1] : null;
@@ -100,6 +103,39 @@ public sealed class MemberLocks
         var refusedCount = Settings.AllowsRenewal ? 0 : acknowledged.RemoveAll(one => one.Type == AcknowledgeType.Renew);
         Apply(acknowledged, NewLock(memberId));
         return refusedCount == 0 ? ErrorCode.None : ErrorCode.InvalidRecordState;
+    }
+
+    /// <summary>Applies a consumer's decision about one leased record. The lease id takes the place of the member id.</summary>
+    public LeaseOutcome Settle(string leaseId, long offset, LeaseAction action, int delayMs)
+    {
+        var record = _window.Find(offset);
+        if (record?.Holder is not Acquisition holder || !_rules.MayAcknowledge(holder.MemberId, leaseId))
+            return record is null && _window.HasReached(offset) ? LeaseOutcome.Finished : LeaseOutcome.Expired;
+        Unlock(record);
+        switch (action)
+        {
+            case LeaseAction.Accept:
+                _window.Accept(record);
+                _window.ReportAccepted();
+                break;
+            case LeaseAction.Postpone:
+                Lock(record, new(leaseId, _rules.LockEndMs(_window.MonotonicMs, delayMs)) { IsPostponed = true });
+                break;
+            default:
+                record.DeliveryCount--;
+                _window.Offer(record, delayMs);
+                break;
+        }
+        return LeaseOutcome.Applied;
+    }
+
+    /// <summary>Restarts the leases with the given ids, except for postponed records. Returns the ids that still hold a record.</summary>
+    public List<string> Renew(IReadOnlySet<string> leaseIds, int lockMs)
+    {
+        var due = _locks.FindAll(held => !held.IsPostponed && leaseIds.Contains(held.MemberId));
+        foreach (var held in due)
+            Apply([.. held.Held.Select(record => (record, AcknowledgeType.Renew))], NewLock(held.MemberId, lockMs));
+        return due.ConvertAll(held => held.MemberId);
     }
 
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
@@ -194,7 +230,8 @@ public sealed class MemberLocks
         _window.ReportAccepted();
     }
 
-    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_window.MonotonicMs, Settings.LockMs));
+    private Acquisition NewLock(string memberId, int? lockMs = null) =>
+        new(memberId, _rules.LockEndMs(_window.MonotonicMs, lockMs ?? Settings.LockMs));
 
     private void Lock(OpenRecord record, Acquisition acquisition)
     {

@@ -12,10 +12,15 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed record QueueSettings
 {
+    /// <summary>The group setting behind <see cref="IsLeased"/>.</summary>
+    public const string LeasedKey = "rocketmq.grpc.group";
+
     internal const string DeliveryLimitKey = "share.delivery.count.limit";
 
     private const string DeadLetterTopicKey = "errors.deadletterqueue.topic.name";
     private const string BackoffKey = "share.retry.backoff.ms";
+    private const string LocksMaxKey = "share.partition.max.record.locks";
+    private const string OffsetResetKey = "share.auto.offset.reset";
 
     /// <summary>The minimum backoff of a record that has reached a default delivery limit, and has no dead-letter target.</summary>
     private const int OverLimitBackoffMs = 10_000;
@@ -95,6 +100,9 @@ public sealed record QueueSettings
     /// <summary>Whether an operator has paused the queue's consumers. The group coordinator pauses share group members.</summary>
     public bool IsHeld { get; init; }
 
+    /// <summary>Whether the group's consumers use <see cref="ShareLeases"/>, and enforce their own delivery limit.</summary>
+    public bool IsLeased { get; init; }
+
     public ScanSettings Scan { get; init; } = new();
 
     public bool IsDeclared => Scan.Format is not null;
@@ -161,11 +169,25 @@ public sealed record QueueSettings
                 config.ShareRecordTtlMs > 0 || config.ShareRecordTtlHeaderEnable
             ),
         };
-        return declaration is null ? ofGroup : ofGroup.With(declaration, hasOwnLimit);
+        return declaration is not null ? ofGroup.With(declaration, hasOwnLimit)
+            : config.RocketmqGrpcGroup ? ofGroup.ForLeases(overrides.ContainsKey)
+            : ofGroup;
     }
 
     /// <summary>The settings of a declared queue that has no share group.</summary>
     public static QueueSettings Of(QueueDeclaration declaration) => new QueueSettings().With(declaration, hasOwnLimit: false);
+
+    /// <summary>Returns these settings with the defaults of leases. A failed record waits out its backoff under a lease.</summary>
+    /// <param name="isSet">Returns whether the group overrides a setting.</param>
+    private QueueSettings ForLeases(Func<string, bool> isSet) =>
+        this with
+        {
+            IsLeased = true,
+            DeliveryLimit = int.MaxValue,
+            BackoffMs = isSet(BackoffKey) ? BackoffMs : 0,
+            LocksMax = isSet(LocksMaxKey) ? LocksMax : DeliveryWindow.OpenRecordsLimit,
+            OffsetReset = isSet(OffsetResetKey) ? OffsetReset : "by_duration:P1D",
+        };
 
     /// <summary>Returns these settings with a queue declaration applied.</summary>
     /// <param name="hasOwnLimit">

@@ -250,6 +250,25 @@ public sealed class SharePartition : IOffsetWaiter
         }
     }
 
+    /// <summary>Returns whether a member could acquire a record now. If not, <see cref="Offers"/> signals when that changes.</summary>
+    internal bool CanAcquire()
+    {
+        lock (_lock)
+        {
+            var canAcquire = Use(window =>
+            {
+                _ = _feeder.Fill(window, FillRequest.Head with { IsForHolder = true });
+                return !IsOutdated(window) && window.Members.CanAcquire;
+            });
+            _hasWaitingFetches |= !canAcquire;
+            return canAcquire;
+        }
+    }
+
+    /// <summary>Runs a command on the locks; null while the state is loading. <see cref="StoreAsync"/> makes it durable.</summary>
+    internal T? UseLocks<T>(Func<MemberLocks, T> command)
+        where T : class => Use(window => command(window.Members));
+
     public void Undo(Acquisition acquisition) => Change(window => window.Members.Undo(acquisition));
 
     /// <summary>Applies a member's acknowledgements. They are durable only after <see cref="StoreAsync"/> succeeds.</summary>

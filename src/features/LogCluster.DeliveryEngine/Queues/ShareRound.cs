@@ -247,13 +247,8 @@ public sealed class ShareRound : IOffsetWaiter
     private (ErrorCode Error, Acquisition? Taken) AcquireFrom(SharePartition queue, AcquireLimits limits)
     {
         _watched.Add((queue, queue.Offers.Version, queue.Source.HighWatermark.Current));
-        var rate = queue.Group.Settings.RecordsPerSecond;
-        if (rate == 0)
-            return queue.Acquire(_session.MemberId, limits);
-        var tokens = queue.Group.Rate.Take(limits.Records, rate);
-        _lacksTokens |= tokens == 0;
-        var result = tokens == 0 ? default : queue.Acquire(_session.MemberId, limits with { Records = tokens, CompletesBatch = false });
-        queue.Group.Rate.Return(tokens - (result.Taken?.Records.Count ?? 0));
+        var result = queue.Group.Rate.Acquire(queue, _session.MemberId, limits, out var lacksTokens);
+        _lacksTokens |= lacksTokens;
         return result;
     }
 

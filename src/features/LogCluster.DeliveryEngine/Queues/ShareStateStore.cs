@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -102,11 +103,14 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
     /// <summary>Returns the start offset for a loaded state. Null if the log of a new group cannot be searched now.</summary>
     private async ValueTask<long?> FindStartOffsetAsync(ShareState state)
     {
+        // A group's retry topic is created after the group has started, and contains only messages for that group.
+        var isOwnTopic = queue.Source.TopicPartition.Topic == RocketMqTopics.RetriesOf(queue.Key.GroupId);
+        var reset = isOwnTopic ? "earliest" : queue.Group.Settings.OffsetReset;
         try
         {
             return state.StartOffset >= 0
                 ? state.StartOffset
-                : await queue.Log.FirstOffsetAsync(queue.Group.Settings.OffsetReset, services.Runtime.Clock.DeliveryMs);
+                : await queue.Log.FirstOffsetAsync(reset, services.Runtime.Clock.DeliveryMs);
         }
         catch (IOException)
         {

@@ -27,6 +27,19 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
     private const int Commit = 8;
     private const int Rollback = 12;
 
+    /// <summary>Offers a check-back to the local producers of the gRPC protocol, and returns whether one has accepted it.</summary>
+    public Func<OfferCheckBack, bool>? OfferToGrpc { get; set; }
+
+    /// <summary>
+    /// Returns whether a client may get a check-back. Producer groups have no ACLs, so the producer must be allowed to write to the topic,
+    /// and must have the user that sent the message, unless that was anonymous.
+    /// </summary>
+    public static bool MayCheck(RemotingClient client, OfferCheckBack offer) =>
+        client.IsProducerOf(offer.ProducerGroup)
+        && client.AcceptsPushes
+        && (offer.User == $"{client.Connection.Caller.Principal}" || offer.User == $"{Principal.Anonymous}")
+        && client.Allows(AclOperation.Write, offer.Topic);
+
     /// <summary>Stores a half message, and returns the two numbers that identify it.</summary>
     public async Task<(long Handle, long Token)> PrepareAsync(
         Request request,
@@ -70,14 +83,21 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
             return Command.Success();
         var exchange = topics.FindExchange(command.Long("tranStateTableOffset"))
             ?? throw new RemotingException(ResponseCode.NotFound, "The topic of the transaction is unknown.");
+        await DecideAsync(request, exchange, command.Long("commitLogOffset"), Names.Identifier(command["producerGroup"]), action);
+        return Command.Success();
+    }
+
+    /// <summary>Stores the decision about a half message.</summary>
+    /// <param name="action">The exchange action: commit or rollback.</param>
+    public async Task DecideAsync(Request request, TopicImage exchange, long token, string group, string action)
+    {
         request.Require(AclOperation.Write, RocketMqTopics.OwnerOf(exchange.Name)!.Value);
-        var id = IdOf(command.Long("commitLogOffset"), Names.Identifier(command["producerGroup"]));
+        var id = IdOf(token, group);
         await store.InstructAsync(
             request,
             exchange,
             new(null, null, [RecordHeader.OfText(QueueHeaders.Action, action), RecordHeader.OfText(QueueHeaders.MessageId, id)])
         );
-        return Command.Success();
     }
 
     public void Send(string exchange, ExchangeMessage message)
@@ -95,24 +115,15 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
         });
     }
 
-    /// <summary>
-    /// Pushes a check-back to a random local producer of the group that may write to the topic. Producer groups have no ACLs, so the
-    /// producer must also have the user that sent the message, unless that was anonymous.
-    /// </summary>
+    /// <summary>Pushes a check-back to a random local producer that may get it.</summary>
     public Task<OfferResult> AcceptAsync(OfferCheckBack offer)
     {
-        var producers = clients.Where(client =>
-            client.IsProducerOf(offer.ProducerGroup)
-            && client.AcceptsPushes
-            && (offer.User == $"{client.Connection.Caller.Principal}" || offer.User == $"{Principal.Anonymous}")
-            && client.Allows(AclOperation.Write, offer.Topic)
-        );
-        return Task.FromResult(
-            new OfferResult
-            {
-                IsAccepted = producers.Count > 0 && producers[node.NextRandom() % producers.Count].TryPush(CommandCodec.Read(offer.Frame)),
-            }
-        );
+        var producers = clients.Where(client => MayCheck(client, offer));
+        var isAccepted =
+            producers.Count > 0
+                ? producers[node.NextRandom() % producers.Count].TryPush(CommandCodec.Read(offer.Frame))
+                : OfferToGrpc?.Invoke(offer) == true;
+        return Task.FromResult(new OfferResult { IsAccepted = isAccepted });
     }
 
     private static string IdOf(long token, string group) => $"{token}:{group}";

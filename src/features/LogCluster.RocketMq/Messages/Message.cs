@@ -52,6 +52,7 @@ internal static class PropertyNames
     public const string Keys = "KEYS";
     public const string Tags = "TAGS";
     public const string UniqueKey = "UNIQ_KEY";
+    public const string MessageGroup = "__SHARDINGKEY";
     public const string WaitsForStore = "WAIT";
     public const string DelayLevel = "DELAY";
     public const string IsHalfMessage = "TRAN_MSG";

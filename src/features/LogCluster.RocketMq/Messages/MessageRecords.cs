@@ -7,8 +7,9 @@ using LogCluster.Records;
 namespace LogCluster.RocketMq.Messages;
 
 /// <summary>
-/// Converts between messages and Kafka records. The body is the value, each property is a header, and <c>KEYS</c> is also the key. The
-/// first header contains the remaining fields. A property whose name the cluster would interpret or reject is escaped.
+/// Converts between messages and Kafka records. The body is the value, and each property is a header. The key is the message group of
+/// an ordered message, and otherwise <c>KEYS</c>. The first header contains the remaining fields. A property whose name the cluster would
+/// interpret or reject is escaped.
 /// </summary>
 internal static class MessageRecords
 {
@@ -40,7 +41,8 @@ internal static class MessageRecords
 
         foreach (var (name, value) in instructions)
             headers.Add(RecordHeader.OfText(name, value));
-        var key = message[PropertyNames.Keys] is { } keys ? Encoding.UTF8.GetBytes(keys) : default(ReadOnlyMemory<byte>?);
+        var keyText = message[PropertyNames.MessageGroup] ?? message[PropertyNames.Keys];
+        var key = keyText is not null ? Encoding.UTF8.GetBytes(keyText) : default(ReadOnlyMemory<byte>?);
         return new(key, message.Body, headers, null);
     }
 
@@ -60,7 +62,7 @@ internal static class MessageRecords
         foreach (var header in record.Headers)
             reader.Read(header.Key, header.Value.Span);
         var message = reader.Message;
-        if (message[PropertyNames.Keys] is null)
+        if (message[PropertyNames.Keys] is null && message[PropertyNames.MessageGroup] is null)
             reader.Read(PropertyNames.Keys, record.Key.Span);
         if (message[PropertyNames.UniqueKey] is null)
             message.Properties[PropertyNames.UniqueKey] = $"{(uint)partition.TopicId.Low:X8}{partition.Partition:X8}{record.Offset:X16}";

@@ -1,0 +1,92 @@
+using System.IO.Pipelines;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using Microsoft.AspNetCore.Connections;
+
+namespace LogCluster.Http;
+
+/// <summary>Relays the bytes of one HTTP/2 connection between the node's network layer and Kestrel. Either side may close it.</summary>
+internal sealed class Http2Connection : DefaultConnectionContext, IFrameSession
+{
+    /// <summary>Both readers only copy bytes, so they run on the writer's thread.</summary>
+    private static readonly PipeOptions Inline = new(readerScheduler: PipeScheduler.Inline, useSynchronizationContext: false);
+
+    private readonly Connection _connection;
+    private readonly Pipe _input = new(Inline);
+    private readonly Pipe _output = new(Inline);
+
+    public Http2Connection(Connection connection)
+    {
+        _connection = connection;
+        Transport = new Pipes(_input.Reader, _output.Writer);
+        Features.Set(connection);
+        _ = SendAsync();
+    }
+
+    public static Framing Framing { get; } = new Http2Framing();
+
+    public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
+    {
+        try
+        {
+            await _input.Writer.WriteAsync(frame, _connection.Closing);
+        }
+        catch (OperationCanceledException e)
+        {
+            throw new IOException("The connection was closed.", e);
+        }
+    }
+
+    public void OnEnded() => _input.Writer.Complete();
+
+    public override void Abort(ConnectionAbortedException abortReason) => _connection.Dispose();
+
+    /// <summary>Called by Kestrel after its last frame. The connection closes once that frame is sent.</summary>
+    public override async ValueTask DisposeAsync()
+    {
+        await _input.Reader.CompleteAsync();
+        await _output.Writer.CompleteAsync();
+        await base.DisposeAsync();
+    }
+
+    private async Task SendAsync()
+    {
+        try
+        {
+            for (var isOpen = true; isOpen; )
+            {
+                var read = await _output.Reader.ReadAsync();
+                var bytes = new WireWriter((int)read.Buffer.Length);
+                foreach (var segment in read.Buffer)
+                    bytes.WriteRaw(segment.Span);
+                _output.Reader.AdvanceTo(read.Buffer.End);
+                isOpen = await _connection.PushAsync(bytes) && !read.IsCompleted;
+            }
+        }
+        finally
+        {
+            await _output.Reader.CompleteAsync();
+            _connection.Dispose();
+        }
+    }
+
+    private sealed record Pipes(PipeReader Input, PipeWriter Output) : IDuplexPipe;
+
+    /// <summary>Splits the input into the connection preface and frames (RFC 9113, sections 3.4 and 4.1).</summary>
+    private sealed class Http2Framing : Framing
+    {
+        private const int PrefaceBytes = 24;
+
+        /// <summary>The default of SETTINGS_MAX_FRAME_SIZE, which the server does not raise.</summary>
+        private const int BodyBytesMax = 16 << 10;
+
+        public override int HeaderBytes => 9;
+
+        public override int BodyBytesOf(ReadOnlySpan<byte> header) =>
+            header.StartsWith("PRI"u8) ? PrefaceBytes - HeaderBytes
+            : ((header[0] << 16) | (header[1] << 8) | header[2]) is <= BodyBytesMax and var length ? length
+            : throw new InvalidFrameException("The client does not use HTTP/2, but this port serves gRPC.");
+
+        public override void Complete(WireWriter frame) { }
+    }
+}
