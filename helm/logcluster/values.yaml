@@ -175,7 +175,7 @@ amqp:
   service: ClusterIP
 
 rocketmq:
-  # The name of the listener whose TLS and users RocketMQ clients get, at the Service NAME-rocketmq on port 9876. Empty for no RocketMQ.
+  # The listener whose TLS and users RocketMQ clients get, at the Service NAME-rocketmq on ports 9876 and 9886 (gRPC). Empty for none.
   listener: ""
   # The type of that Service: ClusterIP, NodePort or LoadBalancer.
   service: ClusterIP

@@ -27,6 +27,7 @@ public sealed class LayeringTests
         ["Amqp"] = ["QueueService"],
         ["Amqp10"] = ["QueueService"],
         ["RocketMq"] = ["DeliveryEngine", "Protocol.Generator"],
+        ["RocketMq.Grpc"] = ["RocketMq", "Http"],
         ["Tiering"] = ["Node"],
         ["SchemaFormats"] = ["Rules"],
         ["SchemaRegistry"] = ["Node", "SchemaFormats"],
@@ -39,7 +40,7 @@ public sealed class LayeringTests
         ["Wording"] = ["Admin"],
         ["Http"] = ["Security"],
         ["WebConsole"] = ["Wording", "Http"],
-        ["Server"] = ["Broker", "WebConsole", "S3"],
+        ["Server"] = ["Broker", "RocketMq.Grpc", "WebConsole", "S3"],
         ["Testing"] = ["Broker", "Admin", "Http"],
         ["Aspire.Hosting"] = [],
         ["Admin"] = ["SchemaFormats", "Networking", "Records", "Protocol", "Core"],
@@ -47,13 +48,14 @@ public sealed class LayeringTests
     };
 
     /// <summary>
-    /// Everything but the executables, the packages for users, the admin client, cryptography and the compile-time generator.
+    /// Everything but the executables, the packages for users, the admin client, HTTP, cryptography and the compile-time generator.
     /// </summary>
     private static readonly string[] OutsideTheZone =
     [
         "MultiCall",
         "Wording",
         "Http",
+        "RocketMq.Grpc",
         "WebConsole",
         "Testing",
         "Aspire.Hosting",

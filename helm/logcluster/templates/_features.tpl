@@ -45,9 +45,11 @@ conflict checks all use this list. Each entry has these fields:
 {{- range $.Values.listeners }}{{ if eq .name $.Values.rocketmq.listener }}{{ $tls = .tls }}{{ end }}{{ end -}}
 {{- $address := $.Values.rocketmq.address | default (printf "%s-rocketmq.%s.svc:9876" (include "logcluster.name" $) $.Release.Namespace) -}}
 {{- $features = append $features (dict
-  "name" "rocketmq" "listener" . "type" ($.Values.rocketmq.service | default "ClusterIP") "ports" (dict "rocketmq" 9876) "tls" $tls
-  "settings" (dict "rocketmq.listeners" (printf "%s://:9876" (upper .)) "rocketmq.advertised.address" $address)
-  "reserved" (list 9876) "title" "RocketMQ" "reservedText" "port 9876") -}}
+  "name" "rocketmq" "listener" . "type" ($.Values.rocketmq.service | default "ClusterIP") "tls" $tls
+  "ports" (dict "rocketmq" 9876 "rocketmq-grpc" 9886)
+  "settings" (dict "rocketmq.listeners" (printf "%s://:9876" (upper .)) "rocketmq.advertised.address" $address
+    "rocketmq.grpc.listeners" (printf "%s://:9886" (upper .)))
+  "reserved" (list 9876 9886) "title" "RocketMQ" "reservedText" "ports 9876 and 9886") -}}
 {{- end -}}
 
 {{- toJson $features -}}

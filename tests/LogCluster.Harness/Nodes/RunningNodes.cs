@@ -24,7 +24,11 @@ public sealed class RunningNodes : IDisposable
 
     /// <summary>A value for <c>--port</c> with free ports for three nodes, their controllers and their consoles.</summary>
     public static int FreePorts() =>
-        Ports.Free(from port in (int[])[9092, 9192, 9292, 8081, 9876, 10911] from node in Enumerable.Range(0, 3) select port + node - 9092);
+        Ports.Free(
+            from port in (int[])[9092, 9192, 9292, 8081, 9876, 9886, 10911]
+            from node in Enumerable.Range(0, 3)
+            select port + node - 9092
+        );
 
     /// <summary>Returns the next line that has this text, or null if the program ends without one.</summary>
     public async Task<string?> FindAsync(string text)

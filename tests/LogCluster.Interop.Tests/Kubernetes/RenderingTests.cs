@@ -130,8 +130,12 @@ public sealed class RenderingTests
         var objects = await RenderAsync($"rocketmq.listener=internal,networkPolicy.enabled=true{values}");
         var settings = objects.First(one => one.Text.Contains("rocketmq.listeners=INTERNAL://:9876", StringComparison.Ordinal));
         Assert.Matches($"rocketmq.advertised.address={address}", settings.Text);
-        Assert.Contains("port: 9876", objects.Single(one => one.Name == "mine-rocketmq").Text, StringComparison.Ordinal);
-        Assert.Contains("port: 9876", objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
+        Assert.Contains("rocketmq.grpc.listeners=INTERNAL://:9886", settings.Text, StringComparison.Ordinal);
+        foreach (var port in new[] { "port: 9876", "port: 9886" })
+        {
+            Assert.Contains(port, objects.Single(one => one.Name == "mine-rocketmq").Text, StringComparison.Ordinal);
+            Assert.Contains(port, objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
+        }
     }
 
     [HelmFact]

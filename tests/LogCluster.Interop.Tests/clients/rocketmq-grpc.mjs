@@ -4,6 +4,8 @@ import rocketmq from "rocketmq-client-nodejs";
 
 export const { ConsumeResult, FilterExpression } = rocketmq;
 const { ROCKETMQ_ACCESS_KEY: accessKey, ROCKETMQ_SECRET_KEY: accessSecret, ROCKETMQ_TLS: tls } = process.env;
+// gRPC would send even loopback connections to the machine's HTTP proxy.
+process.env.no_grpc_proxy = "localhost,127.0.0.1";
 
 export function connect(endpoints) {
   const common = {

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.RocketMq.Grpc.Runtime;
@@ -40,6 +41,8 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
     {
         if (report.Subscriptions is [])
             return Respond(await HeartbeatAsync(report, LeaveEpoch, topics: null));
+        if (Node.Image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) == 0)
+            return Respond(new(ErrorCode.UnsupportedVersion, "the cluster serves no share groups; run logctl cluster finalize"));
         if (await queues.StateTopic.FindOrCreateAsync() is null)
             return Respond(new(ErrorCode.CoordinatorNotAvailable, null));
         // A redrive sends dead letters to the retry topic.
