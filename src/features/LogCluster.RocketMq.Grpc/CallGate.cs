@@ -148,7 +148,12 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
         var reading = http.Request.BodyReader.ReadAtLeastAsync(length, CancellationToken.None);
         await using var timeout = reading.IsCompleted
             ? null
-            : new Timer(static reader => ((PipeReader)reader!).CancelPendingRead(), http.Request.BodyReader, RequestTimeMax, Timeout.InfiniteTimeSpan);
+            : new Timer(
+                static reader => ((PipeReader)reader!).CancelPendingRead(),
+                http.Request.BodyReader,
+                RequestTimeMax,
+                Timeout.InfiniteTimeSpan
+            );
         var received = (await reading).Buffer;
         return received.Length >= length ? received : throw new StatusException(V2.Code.BadRequest, "The request is incomplete.");
     }

@@ -95,7 +95,10 @@ internal sealed class GrpcPart(ModuleHost host) : INodePart
         var provisioner = new TopicProvisioner(node, topics);
         var store = new MessageStore(node, topics, provisioner);
         var transactions = (TransactionHandler)_remoting.Protocol.CheckBacks;
-        var messages = new LeasedMessages(reader, new RetryHandler(topics, provisioner, reader, store, coordinator, new(node, coordinator)));
+        var messages = new LeasedMessages(
+            reader,
+            new RetryHandler(topics, provisioner, reader, store, coordinator, new(node, coordinator))
+        );
         var (routes, telemetry) = (new RouteHandler(node, topics), new TelemetryHandler(grpc, clients));
         transactions.OfferToGrpc = telemetry.TryCheckBack;
         return new(

@@ -85,7 +85,8 @@ public sealed class RocketMqGrpcTests
 
     private static string[] FreeAddresses() => [.. Enumerable.Range(0, 3).Select(_ => $"127.0.0.1:{Ports.Free()}")];
 
-    private static Tool Logctl(BrokerProcess node, string line) => new(Executables.Logctl, ["--bootstrap", node.Bootstrap, .. line.Split(' ')]);
+    private static Tool Logctl(BrokerProcess node, string line) =>
+        new(Executables.Logctl, ["--bootstrap", node.Bootstrap, .. line.Split(' ')]);
 
     private static Tool Tour(string endpoint, string scenario, params string[] environment) =>
         new("env", [.. environment, "node", $"{Repository.Clients}/rocketmq-grpc-tour.mjs", endpoint, scenario]);

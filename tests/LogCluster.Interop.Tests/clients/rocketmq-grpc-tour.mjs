@@ -232,7 +232,8 @@ const scenarios = {
     await send(await clients.producer(name), "tea");
     assert.deepEqual(textsOf(await receive(await clients.simple(name, name), 1)), ["tea"]);
     const producer = await clients.producer("forbidden");
-    for (const more of [{}, { delay: 1_000 }]) await assert.rejects(send(producer, "x", { topic: "forbidden", ...more }), { code: Code.FORBIDDEN });
+    for (const more of [{}, { delay: 1_000 }])
+      await assert.rejects(send(producer, "x", { topic: "forbidden", ...more }), { code: Code.FORBIDDEN });
     await assert.rejects(producer.recallMessage("forbidden", "recall:9999999999999:01"), /may not write/i);
     await assert.rejects(receive(await clients.simple(name, "forbidden"), 1), { code: Code.FORBIDDEN });
     await assert.rejects(clients.simple("forbidden", name), /no ACL grants/);

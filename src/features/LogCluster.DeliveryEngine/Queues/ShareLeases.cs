@@ -105,7 +105,9 @@ public sealed class ShareLeases(RecordContext node, SharePartitionTable queues, 
         // A queue that is loaded before its group's settings arrive would start at the wrong offset.
         if (!services.Image.ConfigsOf(new(ConfigResource.GroupType, key.GroupId)).ContainsKey(QueueSettings.LeasedKey))
             return (ErrorCode.CoordinatorLoadInProgress, null);
-        return queues.Open(key) is { Group.Settings.IsLeased: true } queue ? (ErrorCode.None, queue) : (ErrorCode.NotLeaderOrFollower, null);
+        return queues.Open(key) is { Group.Settings.IsLeased: true } queue
+            ? (ErrorCode.None, queue)
+            : (ErrorCode.NotLeaderOrFollower, null);
     }
 }
 

@@ -108,9 +108,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         var reset = isOwnTopic ? "earliest" : queue.Group.Settings.OffsetReset;
         try
         {
-            return state.StartOffset >= 0
-                ? state.StartOffset
-                : await queue.Log.FirstOffsetAsync(reset, services.Runtime.Clock.DeliveryMs);
+            return state.StartOffset >= 0 ? state.StartOffset : await queue.Log.FirstOffsetAsync(reset, services.Runtime.Clock.DeliveryMs);
         }
         catch (IOException)
         {

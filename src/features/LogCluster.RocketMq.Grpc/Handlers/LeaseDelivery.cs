@@ -61,7 +61,9 @@ internal sealed class LeaseDelivery(
                 Settle(range, next, LeaseAction.Return);
         }
 
-        await Task.WhenAll(_settlements.GroupBy(one => (one.Handle.Partition, one.Action, one.DelayMs), one => one.Handle).Select(SendAsync));
+        await Task.WhenAll(
+            _settlements.GroupBy(one => (one.Handle.Partition, one.Action, one.DelayMs), one => one.Handle).Select(SendAsync)
+        );
         grpc.Node.Metrics.OnDelivered(SentCount);
     }
 
@@ -123,7 +125,11 @@ internal sealed class LeaseDelivery(
         var sent = MessageMapper.ToConsumer(message, topic);
         var system = sent.SystemProperties;
         system.ReceiptHandle = $"{HandleOf(range, message.Offset)}";
-        (system.QueueId, system.DeliveryAttempt, system.InvisibleDuration) = (range.Partition, range.DeliveryCount, Fields.DurationOf(LeaseMs));
+        (system.QueueId, system.DeliveryAttempt, system.InvisibleDuration) = (
+            range.Partition,
+            range.DeliveryCount,
+            Fields.DurationOf(LeaseMs)
+        );
         SentCount++;
         _unflushedBytes += Message.OverheadBytes + message.Body.Length;
         var flushes = _unflushedBytes > UnflushedBytesMax;

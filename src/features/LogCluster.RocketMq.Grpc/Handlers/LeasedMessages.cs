@@ -8,7 +8,7 @@ using LogCluster.RocketMq.Wire;
 
 namespace LogCluster.RocketMq.Grpc.Handlers;
 
-/// <summary>Reads and dead-letters leased messages with the code of the Remoting protocol. Throws <see cref="RemotingException"/>.</summary>
+/// <summary>Reads and dead-letters leased messages with the Remoting code. Throws <see cref="RemotingException"/>.</summary>
 internal sealed class LeasedMessages(QueueReader reader, RetryHandler retries)
 {
     private const int ReadBytes = 128 << 10;

@@ -121,7 +121,9 @@ internal sealed class ProducerHandler(
     }
 
     private TopicImage? FindExchange(Request request, string topic) =>
-        topics.Find(request, topic, AclOperation.Write) is null ? throw TopicDirectory.NotFound(topic) : node.Image.RoleOf(topic).DelayTopic;
+        topics.Find(request, topic, AclOperation.Write) is null
+            ? throw TopicDirectory.NotFound(topic)
+            : node.Image.RoleOf(topic).DelayTopic;
 
     /// <summary>Stores a delayed message or a half message, and adds its handle to the result.</summary>
     private async Task DeferAsync(Request request, TopicImage topic, int partition, Message message, long? dueMs, V2.SendResultEntry result)

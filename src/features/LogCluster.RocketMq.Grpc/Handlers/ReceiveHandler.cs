@@ -64,7 +64,9 @@ internal sealed class ReceiveHandler(GrpcContext grpc, RouteHandler routes, Leas
             {
                 aborted.ThrowIfCancellationRequested();
                 var leaseId = $"{Node.NewId()}";
-                if (await member.Router.AcquireAsync(led, leaseId, Math.Min(receive.BatchSize, BatchSizeMax), leaseMs) is not [_, ..] ranges)
+                if (
+                    await member.Router.AcquireAsync(led, leaseId, Math.Min(receive.BatchSize, BatchSizeMax), leaseMs) is not [_, ..] ranges
+                )
                     continue;
                 var delivery = new LeaseDelivery(grpc, messages, call.Request, member, subscription, stream)
                 {
@@ -73,7 +75,12 @@ internal sealed class ReceiveHandler(GrpcContext grpc, RouteHandler routes, Leas
                 };
                 await delivery.RunAsync(ranges);
                 if (receive.AutoRenew && delivery is { SentCount: > 0, IsSettled: true })
-                    member.Renewal.Add(name, receive.AttemptId, leaseId, ranges.Select(one => new TopicIdPartition(one.TopicId, one.Partition)));
+                    member.Renewal.Add(
+                        name,
+                        receive.AttemptId,
+                        leaseId,
+                        ranges.Select(one => new TopicIdPartition(one.TopicId, one.Partition))
+                    );
                 if (delivery.SentCount > 0 || delivery.Failure is not null)
                     return delivery.SentCount > 0 ? StatusException.Ok : delivery.Failure!;
                 hasLeased = true;

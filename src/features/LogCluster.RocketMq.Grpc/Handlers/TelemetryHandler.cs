@@ -48,7 +48,9 @@ internal sealed class TelemetryHandler(GrpcContext grpc, GrpcClients clients)
     /// <summary>Pushes a check-back to a random local producer that may get it. Returns false if there is none.</summary>
     public bool TryCheckBack(OfferCheckBack offer)
     {
-        var producers = clients.All.Where(client => client.Telemetry is not null && TransactionHandler.MayCheck(client.Shared, offer)).ToList();
+        var producers = clients
+            .All.Where(client => client.Telemetry is not null && TransactionHandler.MayCheck(client.Shared, offer))
+            .ToList();
         // A gRPC producer cannot name another producer group in its decision.
         if (producers.Count == 0 || offer.ProducerGroup != Names.WireTopic(offer.Topic))
             return false;

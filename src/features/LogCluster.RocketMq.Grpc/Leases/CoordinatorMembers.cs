@@ -113,7 +113,9 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
                 SubscribedTopicNames = topics,
             },
             new ClientIdentity(report.ClientId, $"/{sender.Caller.Host}"),
-            new Requester(sender.Caller, RocketMqContext.ClientId, change => authorizer.Audit.Changed(sender.Caller, sender.Request, change))
+            new Requester(sender.Caller, RocketMqContext.ClientId, change =>
+                authorizer.Audit.Changed(sender.Caller, sender.Request, change)
+            )
         );
         return response.ErrorCode switch
         {

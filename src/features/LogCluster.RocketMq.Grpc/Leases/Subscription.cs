@@ -3,7 +3,7 @@ using LogCluster.RocketMq.Messages;
 
 namespace LogCluster.RocketMq.Grpc.Leases;
 
-/// <summary>One consumer's filter for a topic, the filters of the other members, and its waits for that topic's leaders. Thread-safe.</summary>
+/// <summary>One consumer's filter for a topic, the other members' filters, and its waits for the topic's leaders. Thread-safe.</summary>
 internal sealed class Subscription(string filter)
 {
     private readonly Lock _lock = new();
@@ -26,7 +26,7 @@ internal sealed class Subscription(string filter)
         }
     }
 
-    /// <summary>Adds the filters that the coordinator has listed. A new coordinator lists none at first, so filters expire slowly.</summary>
+    /// <summary>Adds the filters that the coordinator lists. They expire slowly, because a new coordinator lists none at first.</summary>
     public void OnReported(IEnumerable<string> filters, long monotonicMs)
     {
         lock (_lock)

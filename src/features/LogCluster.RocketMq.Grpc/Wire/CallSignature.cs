@@ -15,7 +15,8 @@ internal sealed record CallSignature(string AccessKey, string SignedText, string
         var parts = headers.Authorization.ToString().Split([' ', ','], StringSplitOptions.RemoveEmptyEntries);
         return new(ValueOf("Credential=").Split('/')[0], headers["x-mq-date-time"].ToString(), ValueOf("Signature="));
 
-        string ValueOf(string prefix) => Array.Find(parts, part => part.StartsWith(prefix, StringComparison.Ordinal))?[prefix.Length..] ?? "";
+        string ValueOf(string prefix) =>
+            Array.Find(parts, part => part.StartsWith(prefix, StringComparison.Ordinal))?[prefix.Length..] ?? "";
     }
 
     [SuppressMessage("Security", "CA5350", Justification = "The protocol defines the algorithm.")]

@@ -178,7 +178,8 @@ internal static class MessageMapper
             throw StatusException.Unsupported($"the body encoding {encoding}");
         // A gzip stream ends with its uncompressed size (RFC 1952, section 2.3.1).
         var isCompressed = encoding == V2.Encoding.Gzip;
-        var length = isCompressed && body.Length >= sizeof(uint) ? BinaryPrimitives.ReadUInt32LittleEndian(body.Span[^4..]) : (uint)body.Length;
+        var length =
+            isCompressed && body.Length >= sizeof(uint) ? BinaryPrimitives.ReadUInt32LittleEndian(body.Span[^4..]) : (uint)body.Length;
         if (length > bytesMax)
             throw new StatusException(V2.Code.MessageBodyTooLarge, $"The body exceeds the topic's max.message.bytes of {bytesMax} bytes.");
         if (!isCompressed)

@@ -18,7 +18,11 @@ internal static class RequestSize
         var bodyBytes = 0L;
         for (var messages = new SequenceReader<byte>(request); isSend && TryReadField(ref messages, out var tag, out var message); )
         {
-            for (var fields = new SequenceReader<byte>(message); tag == MessagesTag && TryReadField(ref fields, out var inner, out var value); )
+            for (
+                var fields = new SequenceReader<byte>(message);
+                tag == MessagesTag && TryReadField(ref fields, out var inner, out var value);
+
+            )
                 bodyBytes += inner == BodyTag ? value.Length : 0;
         }
 
