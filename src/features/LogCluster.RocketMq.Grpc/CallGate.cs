@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections.Frozen;
-using System.IO.Pipelines;
 using Google.Protobuf;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Grpc.Clients;
@@ -34,8 +33,6 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
 
     private const int LingerMs = 200;
     private const string ServicePath = "/apache.rocketmq.v2.MessagingService/";
-
-    private static readonly TimeSpan RequestTimeMax = TimeSpan.FromSeconds(30);
 
     private static readonly FrozenDictionary<string, string> Methods = new[]
     {
@@ -108,54 +105,38 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
     /// <summary>Receives the first message within reserved memory, and leaves it in the request body.</summary>
     private static async ValueTask AdmitAsync(HttpContext http, Request request, string method)
     {
-        var (isSend, body) = (method == "SendMessage", http.Request.BodyReader);
+        var (isSend, body) = (method == "SendMessage", new BodyPreview(http.Request.BodyReader));
         var bytesMax = isSend ? SendBytesMax : OtherBytesMax;
         http.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = PrefixBytes + bytesMax;
         try
         {
             await request.AdmitAsync(OverheadBytes, isPull: method is "ReceiveMessage" or "Telemetry");
-            var length = LengthOf(await PeekAsync(http, PrefixBytes));
+            var (isCompressed, length) = await body.PeekAsync(PrefixBytes, ParsePrefix);
+            if (isCompressed)
+                throw StatusException.Unsupported("gRPC message compression");
             if (length > bytesMax)
                 throw new StatusException(
                     isSend ? V2.Code.MessageBodyTooLarge : V2.Code.PayloadTooLarge,
                     $"A {method} request may have at most {bytesMax} bytes."
                 );
             request.Reserve(length);
-            var received = await PeekAsync(http, PrefixBytes + (int)length);
-            request.Reserve(RequestSize.ParsedBytesOf(received.Slice(PrefixBytes, length), isSend));
-            body.AdvanceTo(received.Start);
+            var parsedBytes = await body.PeekAsync(PrefixBytes + (int)length, received =>
+                RequestSize.ParsedBytesOf(received.Slice(PrefixBytes), isSend)
+            );
+            request.Reserve(parsedBytes);
         }
         catch (RemotingException e)
         {
             // A call that waited for memory would block the flow control window of the calls that hold it.
             throw new StatusException(V2.Code.TooManyRequests, e.Message);
         }
-
-        uint LengthOf(ReadOnlySequence<byte> received)
-        {
-            Span<byte> prefix = stackalloc byte[PrefixBytes];
-            received.Slice(0, PrefixBytes).CopyTo(prefix);
-            body.AdvanceTo(received.Start);
-            return prefix[0] == 0
-                ? BinaryPrimitives.ReadUInt32BigEndian(prefix[1..])
-                : throw StatusException.Unsupported("gRPC message compression");
-        }
     }
 
-    /// <summary>Returns at least the given number of request bytes. The caller must advance the reader.</summary>
-    private static async ValueTask<ReadOnlySequence<byte>> PeekAsync(HttpContext http, int length)
+    private static (bool IsCompressed, uint Length) ParsePrefix(ReadOnlySequence<byte> received)
     {
-        var reading = http.Request.BodyReader.ReadAtLeastAsync(length, CancellationToken.None);
-        await using var timeout = reading.IsCompleted
-            ? null
-            : new Timer(
-                static reader => ((PipeReader)reader!).CancelPendingRead(),
-                http.Request.BodyReader,
-                RequestTimeMax,
-                Timeout.InfiniteTimeSpan
-            );
-        var received = (await reading).Buffer;
-        return received.Length >= length ? received : throw new StatusException(V2.Code.BadRequest, "The request is incomplete.");
+        Span<byte> prefix = stackalloc byte[PrefixBytes];
+        received.CopyTo(prefix);
+        return (prefix[0] != 0, BinaryPrimitives.ReadUInt32BigEndian(prefix[1..]));
     }
 
     private async ValueTask AuthenticateAsync(Connection connection, IHeaderDictionary headers)

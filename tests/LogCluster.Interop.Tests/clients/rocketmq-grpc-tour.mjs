@@ -43,10 +43,11 @@ const scenarios = {
     );
     await consumer.ack(message);
     const large = "0123456789".repeat(400_000);
-    await send(producer, large);
-    assert.ok(`${(await receive(consumer, 1))[0].body}` === large);
+    // Concurrent sends share the flow control window of their connection.
+    await Promise.all([1, 2, 3, 4].map(() => producer.send({ topic: name, body: Buffer.from(large) })));
+    for (const one of await receive(consumer, 4)) assert.ok(`${one.body}` === large);
     await assert.rejects(send(producer, large + large), { code: Code.MESSAGE_BODY_TOO_LARGE });
-    assert.deepEqual(textsOf(await receive(await clients.simple(`${name}-late`, name), 2)).length, 2);
+    assert.ok(textsOf(await receive(await clients.simple(`${name}-late`, name), 5)).includes("tea"));
     await consumer.shutdown();
   },
 

@@ -12,11 +12,11 @@ namespace LogCluster.RocketMq.Grpc.Handlers;
 /// <summary>
 /// Delivers the records of one lease to a consumer. Each record has exactly one of these outcomes:
 /// <code>
-/// the consumer wants it              it is sent, and stays leased
-/// it has no attempt left             it is copied to the dead-letter topic, and then accepted
-/// only another member wants it       it is returned, without counting an attempt
-/// nobody wants it, or it is deleted  it is accepted
-/// reading or copying it fails        it is postponed; the records after it are returned
+/// the consumer wants it                it is sent, and stays leased
+/// it has no attempt left               it is copied to the dead-letter topic, and then accepted
+/// only another member wants it         it is returned, without counting an attempt
+/// no filter matches it, or it is gone  it is accepted
+/// reading or copying it fails          it is postponed; the records after it are returned
 /// </code>
 /// If a settlement fails, the lease expires and the records are delivered again. Not thread-safe.
 /// </summary>

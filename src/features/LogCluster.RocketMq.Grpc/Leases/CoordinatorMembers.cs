@@ -46,7 +46,8 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
         if (await queues.StateTopic.FindOrCreateAsync() is null)
             return Respond(new(ErrorCode.CoordinatorNotAvailable, null));
         // A redrive sends dead letters to the retry topic.
-        List<string> topics = [.. report.Subscriptions.Select(one => one.Topic).Union([RocketMqTopics.RetriesOf(report.Group)])];
+        var topics = report.Subscriptions.ConvertAll(one => one.Topic);
+        topics.Add(RocketMqTopics.RetriesOf(report.Group));
         if ((await MarkAsync(report) ?? await HeartbeatAsync(report, JoinEpoch, topics) ?? Remember(report)) is { } fault)
             return Respond(fault);
         var (error, initialized) = await queues.Engine.Groups.PartitionsOfAsync(report.Group);

@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using LogCluster.Core.Wire;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Links;
 using LogCluster.Node.Modules;
