@@ -21,6 +21,7 @@ public sealed class RocketMqGrpcTests
         await Tour(grpc[1], "redriven").RunAsync();
         Assert.Matches("order-17.*tea", await Logctl(node, "consume normal -o jsonl").OutputAsync());
         Assert.Matches(@"fifo .*share", await Logctl(node, "groups list").OutputAsync());
+        Assert.Matches(@"rocketmq.grpc.group +true", await Logctl(node, "config describe group/normal").OutputAsync());
         Assert.DoesNotContain(cluster.Nodes.SelectMany(one => one.Lines), line => line.Contains(" ERROR ", StringComparison.Ordinal));
     }
 

@@ -29,7 +29,10 @@ internal sealed class GrpcContext
         );
     }
 
-    /// <summary>The internal call that carries the frames of <see cref="Links"/>.</summary>
+    /// <summary>
+    /// The internal call that carries the frames of <see cref="Links"/>. It is not a row of <see cref="RpcCalls"/>, because every broker
+    /// must serve those, and only the node binary has this module.
+    /// </summary>
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> Carrier { get; } =
         new((RpcId)125, RpcPermission.ClusterAction, int.MaxValue, 3, RpcRetry.Idempotent);
 
