@@ -56,7 +56,7 @@ internal static class NodeHost
                 Version = ServerVersion.Text,
                 Limits = limits,
                 CountOpenFiles = ProcessMetrics.CountOpenFiles,
-                Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
+                Modules = ServerModules.Create(rabbit?.InstallationFor(config)),
                 OpenCloudStore = CloudStore.Open,
             };
             var managed = new TaskCompletionSource();
