@@ -35,6 +35,8 @@ public sealed class Http2Server(
 
     public Framing Framing => Http2Connection.Framing;
 
+    public string ApplicationProtocol => "h2";
+
     public bool PrecedesLogin(PooledBuffer frame) => true;
 
     public IFrameSession Open(Connection connection)

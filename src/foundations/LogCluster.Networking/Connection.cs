@@ -311,7 +311,7 @@ public sealed partial class Connection : IDisposable
     {
         _channel.UseFraming(protocol.Framing);
         if (Guard is not null)
-            await Guard.OpenAsync(protocol.LoginFrameBytes);
+            await Guard.OpenAsync(protocol.LoginFrameBytes, protocol.ApplicationProtocol);
         Caller = Guard?.Caller ?? Caller;
         var session = protocol.Open(this);
         try

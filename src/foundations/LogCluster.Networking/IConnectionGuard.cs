@@ -22,7 +22,8 @@ public interface IConnectionGuard
     /// Prepares the connection before its first frame, including any TLS handshake. Throws <see cref="IOException"/> to end the connection.
     /// </summary>
     /// <param name="frameBytesMin">Raises the frame size limit before authentication; 0 retains the listener's limit.</param>
-    Task OpenAsync(int frameBytesMin = 0);
+    /// <param name="applicationProtocol">See <see cref="ISessionProtocol.ApplicationProtocol"/>.</param>
+    Task OpenAsync(int frameBytesMin = 0, string? applicationProtocol = null);
 
     /// <summary>
     /// Inspects a frame before the protocol handles it. Returns a reply to intercept the frame, or null to allow it. Never disposes the

@@ -13,6 +13,9 @@ public interface ISessionProtocol
     /// <summary>The frame size to allow before authentication, if any request can carry the credentials; otherwise 0.</summary>
     int LoginFrameBytes => 0;
 
+    /// <summary>The protocol id that a TLS handshake negotiates (ALPN); null for none.</summary>
+    string? ApplicationProtocol => null;
+
     /// <summary>Whether a peer may send this frame before <see cref="Connection.LogInAsync"/> has admitted it.</summary>
     bool PrecedesLogin(PooledBuffer frame);
 

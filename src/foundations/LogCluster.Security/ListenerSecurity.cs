@@ -71,14 +71,14 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             return _hasSessionProtocol || listener.Time.GetElapsedTime(Volatile.Read(ref _revokedAt)) >= ResponseTime ? _endReason : null;
         }
 
-        public async Task OpenAsync(int frameBytesMin)
+        public async Task OpenAsync(int frameBytesMin, string? applicationProtocol)
         {
             channel.Restrict(listener.BeforeLogin with { BytesMax = Math.Max(listener.BeforeLogin.BytesMax, frameBytesMin) });
             if (listener.Tls is not { } tls)
                 return;
             try
             {
-                await channel.SecureAsync(new TlsHandshake(IsServer: true, tls.AcceptAsync));
+                await channel.SecureAsync(new TlsHandshake(IsServer: true, stream => tls.AcceptAsync(stream, applicationProtocol)));
                 if (_session is null)
                     Admit(new Identity(tls.PrincipalOf(channel.Certificate)));
             }

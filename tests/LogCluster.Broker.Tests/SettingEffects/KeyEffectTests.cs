@@ -134,6 +134,10 @@ public sealed class KeyEffectTests
             "LogCluster.Broker.Tests/RocketMq/RouteTests.cs",
             ["rocketmq.advertised.address", "rocketmq.broker.listeners", "rocketmq.cluster.name"]
         ),
+        (
+            "LogCluster.Interop.Tests/RocketMq/RocketMqGrpcTests.cs",
+            ["rocketmq.grpc.group", "rocketmq.grpc.listeners", "rocketmq.grpc.retries.max"]
+        ),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp10/TransactionTests.cs", ["amqp.transaction.bytes.max"]),
         ("LogCluster.Broker.Tests/Amqp/RabbitAdministrationTests.cs", ["amqp.administrator.manages.cluster", "amqp.consumer.timeout.ms"]),

@@ -118,7 +118,7 @@ public sealed class TlsContext
     /// <summary>Returns the options with which an HTTP client connects to this host.</summary>
     public SslClientAuthenticationOptions OptionsFor(string host) => ForClient(host).Options;
 
-    internal async Task AcceptAsync(SslStream stream, bool asksForCertificate, bool requiresCertificate)
+    internal async Task AcceptAsync(SslStream stream, bool asksForCertificate, bool requiresCertificate, string? applicationProtocol)
     {
         var material = Refresh();
         var check = new PeerCheck(material.Trusted, isOfServer: false) { IsOptional = !requiresCertificate, NodeKey = NodeKey };
@@ -128,6 +128,7 @@ public sealed class TlsContext
                 new SslServerAuthenticationOptions
                 {
                     ServerCertificateContext = material.Own,
+                    ApplicationProtocols = applicationProtocol is null ? null : [new(applicationProtocol)],
                     ClientCertificateRequired = asksForCertificate,
                     CertificateChainPolicy = check.CreatePolicy(),
                     RemoteCertificateValidationCallback = check.Judge,

@@ -32,7 +32,9 @@ public sealed class TlsServer
     public bool RequiresCertificate { get; }
 
     /// <summary>Runs the server's side of a handshake. Throws <see cref="LoginException"/>.</summary>
-    public Task AcceptAsync(SslStream stream) => _context.AcceptAsync(stream, _asksForCertificate, RequiresCertificate);
+    /// <param name="applicationProtocol">The protocol id to negotiate (ALPN); null for none.</param>
+    public Task AcceptAsync(SslStream stream, string? applicationProtocol = null) =>
+        _context.AcceptAsync(stream, _asksForCertificate, RequiresCertificate, applicationProtocol);
 
     /// <summary>
     /// Maps a client certificate to its principal; anonymous without a certificate. Throws <see cref="LoginException"/> if no mapping rule

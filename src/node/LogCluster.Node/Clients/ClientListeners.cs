@@ -48,6 +48,8 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
 
         public int LoginFrameBytes => protocol.LoginFrameBytes;
 
+        public string? ApplicationProtocol => protocol.ApplicationProtocol;
+
         public bool PrecedesLogin(PooledBuffer frame) => protocol.PrecedesLogin(frame);
 
         public IFrameSession Open(Connection connection) =>
