@@ -12,8 +12,8 @@ internal sealed class TelemetryHandler(GrpcContext grpc, GrpcClients clients)
 {
     private const int ReceiveBatchSize = 32;
 
-    /// <summary>The backoff of push consumers after each failure, in seconds: RocketMQ's default delay levels from level 3.</summary>
-    private static readonly int[] BackoffSeconds = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
+    /// <summary>The delay level of a push consumer's first retry, as in RocketMQ.</summary>
+    private const int FirstRetryLevel = 3;
 
     public async Task ServeAsync(
         GrpcCall call,
@@ -114,10 +114,15 @@ internal sealed class TelemetryHandler(GrpcContext grpc, GrpcClients clients)
         subscription.ReceiveBatchSize = ReceiveBatchSize;
         subscription.LongPollingTimeout = Fields.DurationOf(ReceiveHandler.PollMsMax);
         settings.BackoffPolicy = new() { MaxAttempts = config.RocketmqGrpcRetriesMax + 1 };
+        var levels = grpc.Node.DelayLevels;
+        long[] delaysMs =
+        [
+            .. Enumerable.Range(1, levels.LevelMax).Skip(Math.Min(FirstRetryLevel, levels.LevelMax) - 1).Select(levels.DelayMsOf),
+        ];
         // The Node.js client ignores a list of delays.
         if (settings.UserAgent?.Language == V2.Language.NodeJs)
-            settings.BackoffPolicy.ExponentialBackoff = Doubling(BackoffSeconds[0] * 1_000L, BackoffSeconds[^1] * 1_000L);
+            settings.BackoffPolicy.ExponentialBackoff = Doubling(delaysMs[0], delaysMs.Max());
         else
-            settings.BackoffPolicy.CustomizedBackoff = new() { Next = { BackoffSeconds.Select(one => Fields.DurationOf(one * 1_000L)) } };
+            settings.BackoffPolicy.CustomizedBackoff = new() { Next = { delaysMs.Select(one => Fields.DurationOf(one)) } };
     }
 }
