@@ -98,11 +98,8 @@ public sealed partial class DocumentationTests
     [GeneratedRegex(@"(?<!`)`(?<code>[^`\n]+)`(?!`)", RegexOptions.ExplicitCapture)]
     private static partial Regex CodeSpan();
 
-    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS or ACL names.</summary>
-    [GeneratedRegex(
-        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)).*\.md$",
-        RegexOptions.ExplicitCapture
-    )]
+    /// <summary>Matches all pages except generated references, and guides that quote JAAS or ACL names.</summary>
+    [GeneratedRegex(@"^docs/(?!reference/(?!errors)|security/(authentication|quotas|users)).*\.md$", RegexOptions.ExplicitCapture)]
     private static partial Regex Guide();
 
     /// <summary>Stands for a name that the reader chooses, as in <c>NAMEHandler</c>.</summary>

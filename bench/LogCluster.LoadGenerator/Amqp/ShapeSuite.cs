@@ -24,11 +24,11 @@ internal static class ShapeSuite
         new("unconfirmed messages/s", Target.AtLeast(1), Flow(new(BodyBytes: 100, Window: 0, Prefetch: 100, IsTransient: true))),
         new(
             "transient messages/s, confirmed singly",
-            Target.AtLeast(1).Tracked,
+            Target.AtLeast(1),
             Flow(new(BodyBytes: 1_000, Window: 1, Prefetch: 100, IsTransient: true))
         ),
-        new("declare and publish, messages/s", Target.AtLeast(1).Tracked, Repeat(DeclareAndPublishAsync)),
-        new("durable queue churn, queues/s", Target.AtLeast(1).Tracked, Repeat((client, _) => ComeAndGoAsync(client))),
+        new("declare and publish, messages/s", Target.AtLeast(1), Repeat(DeclareAndPublishAsync)),
+        new("durable queue churn, queues/s", Target.AtLeast(1), Repeat((client, _) => ComeAndGoAsync(client))),
     ];
 
     private static readonly RoundTable<Round> Table = new(

@@ -1,9 +1,8 @@
 namespace LogCluster.LoadGenerator.Reports;
 
-/// <summary>Runs a workload on this release, a peer and the previous release in alternating rounds.</summary>
-/// <param name="earlier">Null without a previous release. It runs only the workloads that have a tracked target.</param>
+/// <summary>Runs a workload on LogCluster and a peer in alternating rounds.</summary>
 /// <param name="peerWarmUpRounds">The length of the peer's warm-up before each workload, in rounds.</param>
-internal sealed class Comparison<TBroker>(ReportOptions options, TBroker own, TBroker peer, TBroker? earlier, int peerWarmUpRounds)
+internal sealed class Comparison<TBroker>(ReportOptions options, TBroker own, TBroker peer, int peerWarmUpRounds)
     where TBroker : class
 {
     /// <summary>Whether <see cref="PageCache.Prefault"/> precedes each round.</summary>
@@ -16,18 +15,16 @@ internal sealed class Comparison<TBroker>(ReportOptions options, TBroker own, TB
     )
     {
         await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss} {metrics[0].Name}");
-        List<TBroker> brokers = earlier is not null && metrics.Any(metric => metric.Target.IsTracked) ? [own, peer, earlier] : [own, peer];
 
         // The peer is first, so that its long warm-up also warms up a shared Java client.
         await run(peer, peerWarmUpRounds * options.RoundTime);
-        foreach (var native in brokers.Where(broker => broker != peer))
-            await run(native, options.RoundTime / 2);
-        var rounds = await Rounds.AlternateAsync(brokers, options.Rounds, (broker, _) => run(broker, options.RoundTime), Prefaults);
+        await run(own, options.RoundTime / 2);
+        var rounds = await Rounds.AlternateAsync([own, peer], options.Rounds, (broker, _) => run(broker, options.RoundTime), Prefaults);
         return
         [
             .. from metric in metrics
             let values = rounds.ConvertAll(figures => figures.Select(metric.Of).ToArray())
-            select new Row(metric.Name, metric.Target, values[0], values[1], values.ElementAtOrDefault(2)),
+            select new Row(metric.Name, metric.Target, values[0], values[1]),
         ];
     }
 }

@@ -8,7 +8,6 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
 {
     protected const int PeerPort = 26_400;
     private const int Port = 26_092;
-    private const int EarlierPort = 26_192;
 
     /// <summary>The distance from a node's Kafka port to the port of the peer's protocol.</summary>
     private const int ProtocolPortStep = 10;
@@ -26,16 +25,8 @@ internal abstract class JavaSection(ReportOptions options, string name, string p
     )
     {
         await using var node = await StartAsync(options.Own, Port);
-        var isTracked = workloads.Any(workload => workload.Target.IsTracked);
-        await using var earlier = options.Earlier is { } build && isTracked ? await StartAsync(build, EarlierPort) : null;
         var (own, other) = (EndpointOf(node), new Endpoint(PeerPort, broker.ProcessIds));
-        var comparison = new Comparison<Endpoint>(
-            options,
-            own,
-            other,
-            earlier is null ? null : EndpointOf(earlier),
-            ReportOptions.JvmWarmUpRounds
-        );
+        var comparison = new Comparison<Endpoint>(options, own, other, ReportOptions.JvmWarmUpRounds);
         var rows = new List<Row>();
         foreach (var (line, workload, target) in workloads)
         {
@@ -139,7 +130,7 @@ internal sealed class ArtemisSection(ReportOptions options) : JavaSection(option
             ("send 1000", "1,000 in flight", Target.AtLeast(1)),
             ("send 1", "1 synchronous producer", Target.AtLeast(1)),
             ("transacted 100", "100 per transaction", Target.AtLeast(1)),
-            ("transacted 1", "1 per transaction", Target.AtLeast(1).Tracked),
+            ("transacted 1", "1 per transaction", Target.AtLeast(1)),
         ];
         return (Version!, await CompareAsync(broker, client, workloads, Target.AtMost(0.33)));
     }

@@ -7,7 +7,6 @@ namespace LogCluster.LoadGenerator.Reports;
 internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Kafka")
 {
     private const int Port = 20_892;
-    private const int EarlierPort = 21_092;
     private const int KafkaPort = 23_392;
     private const int RecordBytes = 1_000;
 
@@ -45,13 +44,12 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
     {
         List<Row> rows = [];
         await using var own = new NodeCluster(options.Own.Server, Port, 1);
-        await using var earlier = options.Earlier is { } build ? new NodeCluster(build.Server, EarlierPort, 1) : null;
         await using var kafka = new KafkaCluster(scripts, KafkaPort, 1, "group.initial.rebalance.delay.ms=0");
-        List<MeasuredCluster> all = [.. new MeasuredCluster?[] { own, earlier, kafka }.OfType<MeasuredCluster>()];
-        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, earlier, ReportOptions.JvmWarmUpRounds);
+        List<MeasuredCluster> all = [own, kafka];
+        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, ReportOptions.JvmWarmUpRounds);
 
         var workload = Workload.Find("1-topic-16-partitions-1kb");
-        var latencies = new Comparison<MeasuredCluster>(options, own, kafka, earlier, ReportOptions.JvmWarmUpRounds) { Prefaults = false };
+        var latencies = new Comparison<MeasuredCluster>(options, own, kafka, ReportOptions.JvmWarmUpRounds) { Prefaults = false };
         rows.AddRange(
             await latencies.MeasureAsync(
                 (cluster, time) => WorkloadRun.MeasureAsync(cluster, workload, ++_runs, time),
@@ -81,7 +79,7 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
             rows.AddRange(
                 await comparison.MeasureAsync(
                     load.MeasureCpuAsync,
-                    ($"{load.Name}: CPU µs/request", Target.AtMost(0.3).Tracked, figures => figures.CpuMicroseconds)
+                    ($"{load.Name}: CPU µs/request", Target.AtMost(0.3), figures => figures.CpuMicroseconds)
                 )
             );
         }
@@ -95,7 +93,7 @@ internal sealed class KafkaSection(ReportOptions options) : Section("kafka", "Ka
         List<Row> rows = [];
         await using var own = new NodeCluster(options.Own.Server, Port, 3);
         await using var kafka = new KafkaCluster(scripts, KafkaPort, 3);
-        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, earlier: null, ReportOptions.JvmWarmUpRounds);
+        var comparison = new Comparison<MeasuredCluster>(options, own, kafka, ReportOptions.JvmWarmUpRounds);
 
         // Three JVMs compile the same code, and share the cores with the load.
         var warmUp = new RequestCostSuite.Load("warm-up", Partitions: 12, Connections: 48, InFlight: 1);

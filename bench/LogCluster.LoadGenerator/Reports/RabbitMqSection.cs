@@ -19,7 +19,6 @@ internal sealed class RabbitMqSection(ReportOptions options) : Section("rabbitmq
             options,
             ShapeSuite.OnNewNode(options.Own.Server),
             ShapeSuite.On(rabbit.Brokers),
-            options.Earlier is { } earlier ? ShapeSuite.OnNewNode(earlier.Server) : null,
             peerWarmUpRounds: 1
         );
         foreach (var shape in ShapeSuite.Shapes)
@@ -36,7 +35,7 @@ internal sealed class RabbitMqSection(ReportOptions options) : Section("rabbitmq
         await using var cluster = AmqpSuite.Start(options.Own.Server, 3);
         var brokers = await AmqpSuite.ReachAsync(cluster);
         var (own, peer) = (new AmqpLoad(brokers, QueueType), new AmqpLoad(rabbit.Brokers, QueueType));
-        var comparison = new Comparison<AmqpLoad>(options, own, peer, earlier: null, peerWarmUpRounds: 1);
+        var comparison = new Comparison<AmqpLoad>(options, own, peer, peerWarmUpRounds: 1);
         return
         [
             new("3 nodes: idle memory, MB/node", Target.AtMost(0.33), [brokers.ResidentMegabytes], [rabbit.Brokers.ResidentMegabytes]),

@@ -11,10 +11,6 @@ internal sealed record ReportOptions(SuiteOptions Suite, string[] Sections, int 
 
     public Build Own => new(Suite.Server, Executables.Logctl);
 
-    /// <summary>The previous release, whose logctl is beside its node; null without <c>--earlier</c>.</summary>
-    public Build? Earlier =>
-        Suite.Earlier is { } server ? new(server, Path.Combine(Path.GetDirectoryName(Path.GetFullPath(server))!, "logctl")) : null;
-
     /// <param name="before">The arguments before the word "report": the node, and options.</param>
     /// <param name="after">The names of sections, and then options.</param>
     public static ReportOptions Parse(string[] before, string[] after)

@@ -58,9 +58,11 @@ internal static class ReportSuite
             return $"The report has no section {unknown}. Choose from {string.Join(", ", names)}.";
         if (options.Rounds % 2 != 1 || options.RoundTime <= TimeSpan.Zero)
             return "--rounds must be a positive odd number, so that the median is one of the rounds, and --seconds must be positive.";
-        string?[] binaries = [options.Own.Server, options.Own.Logctl, options.Earlier?.Server, options.Earlier?.Logctl];
-        return binaries.FirstOrDefault(path => path is not null && !File.Exists(path)) is { } missing
-            ? $"{missing} does not exist. NATIVE_PROGRAMS and the directory of --earlier must contain logcluster and logctl."
+        if (options.Suite.Earlier is not null)
+            return "The report measures only this build. Use --earlier with the other suites.";
+        string[] binaries = [options.Own.Server, options.Own.Logctl];
+        return binaries.FirstOrDefault(path => !File.Exists(path)) is { } missing
+            ? $"{missing} does not exist. NATIVE_PROGRAMS must contain logcluster and logctl."
             : null;
     }
 
@@ -72,22 +74,24 @@ internal static class ReportSuite
         var (peerVersion, rows) = await section.MeasureAsync();
 
         var page = new ResultsPage();
-        var tracked = rows.FindAll(row => row.Target.IsTracked).ConvertAll(row => row.ReleaseCells);
-        page.ReplaceSectionRows("release", section.Name, tracked);
-        page.ReplaceSectionRows("runs", section.Name, [await DescribeRunAsync(options, peerVersion, tracked.Count > 0)]);
+        page.ReplaceSectionRows("runs", section.Name, [await DescribeRunAsync(options, peerVersion)]);
         if (section.Peer is { } peer)
         {
             var plot = $"plots/{section.Name}.svg";
             page.ReplacePeerTable(section.Name, rows.Select(row => row.PeerCells), plot);
             RatioPlot.Save(rows, peer, $"bench/{plot}");
         }
+        else
+        {
+            page.ReplaceSectionRows("own", section.Name, rows.Select(row => row.OwnCells));
+        }
 
         page.Save();
         await Console.Error.WriteLineAsync($"Rewrote the section {section.Name} after {clock.Elapsed.TotalSeconds:F0} s.");
     }
 
-    /// <summary>Returns the cells: version, commit, previous release, peer version, rounds, date, machine.</summary>
-    private static async Task<string[]> DescribeRunAsync(ReportOptions options, string peerVersion, bool hasTrackedRows)
+    /// <summary>Returns the cells: version, commit, peer version, rounds, date, machine.</summary>
+    private static async Task<string[]> DescribeRunAsync(ReportOptions options, string peerVersion)
     {
         var commit = (await new Tool("git", "rev-parse", "--short", "HEAD").OutputAsync()).Trim();
         var isModified = await new Tool("git", "status", "--porcelain", "--", "src").OutputAsync() is not "";
@@ -97,7 +101,6 @@ internal static class ReportSuite
         [
             await VersionOfAsync(options.Own),
             isModified ? $"{commit}-modified" : commit,
-            options.Earlier is { } earlier && hasTrackedRows ? await VersionOfAsync(earlier) : "",
             peerVersion,
             string.Create(CultureInfo.InvariantCulture, $"{options.Rounds}×{options.RoundTime.TotalSeconds}s"),
             DateTime.UtcNow.ToString("yyyy-MM-dd", CultureInfo.InvariantCulture),

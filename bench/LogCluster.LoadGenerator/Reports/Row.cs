@@ -4,25 +4,21 @@ namespace LogCluster.LoadGenerator.Reports;
 
 /// <summary>One metric of the report, with its value in each round.</summary>
 /// <param name="Peer">The peer's values in the same rounds; null if the target applies to our own values.</param>
-/// <param name="Earlier">The previous release's values in the same rounds; null if it was not measured.</param>
-internal sealed record Row(string Name, Target Target, double[] Own, double[]? Peer = null, double[]? Earlier = null)
+internal sealed record Row(string Name, Target Target, double[] Own, double[]? Peer = null)
 {
     /// <summary>The figure that the target applies to: the ratio to the peer, or our own median.</summary>
-    public double Result => ResultOf(Own);
+    public double Result => Median(Own) / (Peer is null ? 1 : Median(Peer));
 
     /// <summary>The cells: workload, LogCluster, peer, ratio, range of the ratio, target.</summary>
     public string[] PeerCells => [Name, Text(Median(Own)), Text(Median(Peer!)), Verdict, Range, Target.ToString()];
 
-    /// <summary>The cells: workload, previous release, this release, target.</summary>
-    public string[] ReleaseCells =>
-        [Peer is null ? Name : $"{Name}, ratio", Earlier is null ? "" : Text(ResultOf(Earlier)), Verdict, Target.ToString()];
+    /// <summary>The cells of a row without a peer: workload, LogCluster, target.</summary>
+    public string[] OwnCells => [Name, Verdict, Target.ToString()];
 
     private string Verdict => Target.IsMissedBy(Result) ? $"**{Text(Result)} missed**" : Text(Result);
 
     private string Range =>
         Own.Zip(Peer!, (own, peer) => own / peer).Order().ToList() is [var least, .., var most] ? $"{Text(least)}–{Text(most)}" : "";
-
-    private double ResultOf(double[] values) => Median(values) / (Peer is null ? 1 : Median(Peer));
 
     private static double Median(double[] values) => values.Order().ElementAt(values.Length / 2);
 
@@ -37,11 +33,6 @@ internal sealed record Target(bool IsLowerBetter, double? Limit = null)
 {
     public static readonly Target Lower = new(IsLowerBetter: true);
     public static readonly Target Higher = new(IsLowerBetter: false);
-
-    /// <summary>True for a target of the current release, which is also measured with the previous release.</summary>
-    public bool IsTracked { get; private init; }
-
-    public Target Tracked => this with { IsTracked = true };
 
     public static Target AtMost(double limit) => new(IsLowerBetter: true, limit);
 

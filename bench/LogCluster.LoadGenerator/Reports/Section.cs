@@ -2,7 +2,7 @@ namespace LogCluster.LoadGenerator.Reports;
 
 /// <summary>A part of the report that is measured and rewritten as a whole.</summary>
 /// <param name="name">The name on the command line and in RESULTS.md.</param>
-/// <param name="peer">The broker that all rows compare with; null for a section that has only tracked targets.</param>
+/// <param name="peer">The broker that all rows compare with; null for a section without a peer.</param>
 internal abstract class Section(string name, string? peer)
 {
     public string Name => name;
@@ -25,12 +25,11 @@ internal abstract class Section(string name, string? peer)
             .FirstOrDefault(jar => jar!.StartsWith($"{artifact}-", StringComparison.Ordinal))
             ?[(artifact.Length + 1)..];
 
-    /// <summary>Measures a tracked target that has no peer, with this release and then with the previous release.</summary>
+    /// <summary>Measures a target that has no peer.</summary>
     /// <param name="measure">Returns the value of each round.</param>
     protected static async Task<Row> TrackAsync(ReportOptions options, string metric, Target target, Func<Build, Task<double[]>> measure)
     {
         await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss} {metric}");
-        var own = await measure(options.Own);
-        return new(metric, target.Tracked, own, Peer: null, options.Earlier is { } earlier ? await measure(earlier) : null);
+        return new(metric, target, await measure(options.Own));
     }
 }

@@ -37,9 +37,9 @@ internal static partial class UserPages
     [GeneratedRegex(@"(?<=`)(logctl|logcluster|kcat|curl|make|helm|kubectl|sudo|journalctl)\s[^`]+(?=`)", RegexOptions.ExplicitCapture)]
     private static partial Regex Mention();
 
-    /// <summary>Matches decision records, generated references, and the guides whose examples require certificates or ACLs.</summary>
+    /// <summary>Matches examples, generated references, and the guides whose examples require certificates or ACLs.</summary>
     [GeneratedRegex(
-        @"^docs/(decisions/|examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|rotate|users)\.md)",
+        @"^docs/(examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|rotate|users)\.md)",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex Excluded();
