@@ -15,11 +15,13 @@ internal sealed class NodeSection(ReportOptions options) : Section("node", peer:
         (
             "",
             [
-                await TrackAsync(options, "transactions/s beside an unrelated durable topic, ratio", Target.AtLeast(0.95), build =>
+                await MeasureAloneAsync(options, "transactions/s beside an unrelated durable topic, ratio", Target.AtLeast(0.95), build =>
                     Rounds.RepeatAsync(options.Rounds, () => MeasureTransactionsAsync(build))
                 ),
-                await TrackAsync(options, "idle memory, MB", Target.AtMost(50), build => Rounds.RepeatAsync(1, () => IdleAsync(build))),
-                await TrackAsync(options, "`logctl --version`, ms", Target.AtMost(40), build =>
+                await MeasureAloneAsync(options, "idle memory, MB", Target.AtMost(50), build =>
+                    Rounds.RepeatAsync(1, () => IdleAsync(build))
+                ),
+                await MeasureAloneAsync(options, "`logctl --version`, ms", Target.AtMost(40), build =>
                     Rounds.RepeatAsync(LogctlStarts, () => TimeLogctlAsync(build))
                 ),
             ]

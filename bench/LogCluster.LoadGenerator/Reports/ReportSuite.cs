@@ -83,7 +83,7 @@ internal static class ReportSuite
         }
         else
         {
-            page.ReplaceSectionRows("own", section.Name, rows.Select(row => row.OwnCells));
+            page.ReplaceSectionRows("no-peer", section.Name, rows.Select(row => row.NoPeerCells));
         }
 
         page.Save();

@@ -13,7 +13,7 @@ internal sealed record Row(string Name, Target Target, double[] Own, double[]? P
     public string[] PeerCells => [Name, Text(Median(Own)), Text(Median(Peer!)), Verdict, Range, Target.ToString()];
 
     /// <summary>The cells of a row without a peer: workload, LogCluster, target.</summary>
-    public string[] OwnCells => [Name, Verdict, Target.ToString()];
+    public string[] NoPeerCells => [Name, Verdict, Target.ToString()];
 
     private string Verdict => Target.IsMissedBy(Result) ? $"**{Text(Result)} missed**" : Text(Result);
 

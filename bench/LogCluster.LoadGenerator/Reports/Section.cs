@@ -27,7 +27,12 @@ internal abstract class Section(string name, string? peer)
 
     /// <summary>Measures a target that has no peer.</summary>
     /// <param name="measure">Returns the value of each round.</param>
-    protected static async Task<Row> TrackAsync(ReportOptions options, string metric, Target target, Func<Build, Task<double[]>> measure)
+    protected static async Task<Row> MeasureAloneAsync(
+        ReportOptions options,
+        string metric,
+        Target target,
+        Func<Build, Task<double[]>> measure
+    )
     {
         await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss} {metric}");
         return new(metric, target, await measure(options.Own));

@@ -14,10 +14,10 @@ internal sealed class StorageSection(ReportOptions options) : Section("storage",
         return (
             "",
             [
-                await TrackAsync(options, "cold read, ratio to a download", Target.AtLeast(0.8), build =>
+                await MeasureAloneAsync(options, "cold read, ratio to a download", Target.AtLeast(0.8), build =>
                     ColdReadSuite.MeasureRatiosAsync(build.Server, build.Logctl, sizeBytes, options.Rounds)
                 ),
-                await TrackAsync(options, "restore, ratio to a download", Target.AtLeast(0.7), build =>
+                await MeasureAloneAsync(options, "restore, ratio to a download", Target.AtLeast(0.7), build =>
                     BackupSuite.MeasureRestoreRatiosAsync(build.Server, build.Logctl, sizeBytes, options.Rounds)
                 ),
             ]
