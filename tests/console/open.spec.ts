@@ -336,8 +336,13 @@ test("a deleted topic is restored, gets more partitions, and its group is delete
   await submit(page, "Restore");
   expect(await cluster.logctl("consume orders")).toBe("a\nb\n");
   await button(page, "Resume retention").click();
+  await expect(dialog(page)).toContainText("older than that: 0 records");
   await confirm(page, "Resume", "orders");
   await expect(button(page, "Resume retention")).toBeHidden();
+  await cluster.logctl("backup now");
+  await page.reload();
+  await expect(rows(page, "Earlier topics")).toHaveText([/orders/]);
+  await expect(rows(page, "Deleted topics")).toHaveCount(0);
 
   await page.goto("/topics/orders?tab=partitions");
   await button(page, "Add partitions").click();
@@ -387,6 +392,7 @@ test("a running group is helped past its poison record, which is then retried al
     await expect(dialog(page)).toContainText(/poison.*The members pause/);
     await inspect(page, "skip");
     await confirm(page, "Skip", "billing");
+    await expect(page.getByRole("status")).toHaveText("Skipped offset 1 of orders-0.");
     await expect.poll(() => [...handled]).toEqual(["first", "last"]);
   } finally {
     await consumer.disconnect();

@@ -48,7 +48,6 @@ test("a second administrator deletes guest and sets up a virtual host, whose use
   await page.getByLabel("Show virtual host").selectOption("shop");
   await button(page, "Add permission").click();
   await fill(dialog(page), { User: "clerk", Configure: "orders", Write: "*", Read: "^orders" });
-  await button(dialog(page), "Save").click();
   await expect(dialog(page).getByRole("alert")).toContainText("To match every name");
   await inspect(page, "permission-form");
   await submit(page, "Save", { Write: ".*" });

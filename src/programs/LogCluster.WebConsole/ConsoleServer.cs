@@ -29,7 +29,9 @@ public sealed class ConsoleServer : IAsyncDisposable
             _server.App.MapWhen(
                 context =>
                     context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal)
-                    && context.Request.Headers.XRequestedWith != "console",
+                    && context.Request.Headers.XRequestedWith != "console"
+                    // A browser's download of an export cannot have that header.
+                    && !context.Request.Path.StartsWithSegments("/api/topics", StringComparison.Ordinal),
                 mapOtherApi
             );
         _server.App.Use(new RequestGuard(_sessions, settings).ServeAsync);

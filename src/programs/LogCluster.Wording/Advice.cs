@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Transactions;
 using LogCluster.Rules.Diagnosis;
@@ -43,20 +44,25 @@ public static class Advice
                     $"{e.Message} Specify the partition; logctl produce accepts --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
-                AdminFault.UserDeletionRisky => $"{e.Message} To proceed anyway, use logctl with --force.",
+                AdminFault.ForceRequired => $"{e.Message} To proceed anyway, use logctl with --force.",
                 AdminFault.QueueUnknown => $"{e.Message} See: logctl queues list",
                 AdminFault.QueueAmbiguous => $"{e.Message} Select one with --vhost; use '' for a share group.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
+                AdminFault.AccessKeyUnknown => $"{e.Message} See: logctl users keys list",
+                AdminFault.FeatureUnknown => $"{e.Message} To list the features, run: logctl cluster describe --features",
+                AdminFault.PrefixInUse => $"{e.Message} Choose another name, or use --adopt.",
+                _ when e is UndrainedNodeException left => $"{e.Message} Move them first: logctl cluster drain {left.Node} --execute",
+                _ when e is ReplicationFactorException factor =>
+                    $"{e.Message} Run: logctl topics alter {SafeText.Arguments(factor.Topic, $"--replication-factor {factor.Wanted}")}",
                 _ when e is NoBrokerException && e.Message.Contains("credentials are not valid", StringComparison.Ordinal) =>
                     $"{e.Message} For a user imported with a RabbitMQ password hash, add --sasl-mechanism PLAIN, "
                         + "or log in to the console once.",
                 _ when e.Error.IsDenial() && e.Message.Contains($"group {GroupSample.RedrivePrefix}", StringComparison.OrdinalIgnoreCase) =>
                     $"{e.Message}\nA redrive stores its progress in a consumer group, and requires read permission on it. "
                         + $"An administrator can grant it: logctl acls add USER read 'group/{GroupSample.RedrivePrefix}*'",
-                _ when e is HeldForFanOutException held =>
-                    $"{e.Message} Resume the fan-out, or add --cancel: logctl backlog fan-out {SafeText.Quote(held.Group)} "
-                        + $"{held.Topic} --execute",
-                _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",
+                _ when e is HeldForFanOutException held => $"{e.Message} Resume the fan-out, or add --cancel: logctl backlog fan-out "
+                    + SafeText.Arguments([held.Group, held.Topic], "--execute"),
+                _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Arguments(known.Id)}",
                 _ => e.Message,
             };
 

@@ -29,6 +29,8 @@ public static class FindingText
             Finding.PartlyVisible => "only the transactions that you may describe were checked",
             Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {Plural.Of(f.Total, "broker")} at the advertised address",
             Finding.ClientsServed => "Clients can read and write",
+            Finding.ClientsNotServed { IsFenced: true } => "Clients cannot write, because this cluster is fenced",
+            Finding.ClientsNotServed => "This cluster is a standby, so clients cannot use its copies until it is promoted",
             Finding.PartitionsUnusable f =>
                 $"Clients cannot write to {f.Unwritable} of {Plural.Of(f.Total, "partition")}{AlsoUnreadable(f)}",
             Finding.Leaderless f => Partitions(f.Partitions, "without a leader"),
@@ -47,7 +49,8 @@ public static class FindingText
             Finding.SingleReplicas f => "these topics have replication factor 1, so one failed disk loses their records: "
                 + $"{Excerpt.OfNames([.. f.Topics])}. {ReplicationRemedy(f)}",
             Finding.LessReplicatedThanSource f => $"{f.Topic} stores messages of {f.Source}, but has a lower replication factor. "
-                + $"To match it, run: logctl topics alter {f.Topic} --replication-factor {f.Factor} --throttle 50MB",
+                + "To match it, run: logctl topics alter "
+                + SafeText.Arguments(f.Topic, $"--replication-factor {f.Factor} --throttle 50MB"),
             Finding.PartitionersMixed f => $"the client '{f.ClientId}' partitions the keys of {f.Topic} with {f.Used}, but the topic's "
                 + $"partitioner is {f.Expected}, so a key may be in two partitions. Change the client's partitioner, or run: "
                 + $"logctl config alter topic/{f.Topic} --set key.partitioner={f.Used}",
@@ -100,7 +103,8 @@ public static class FindingText
                 + $"with {Units.Size(f.Disk.FreeBytes ?? 0)} free"
                 + (
                     f.LargestTopic is { } largest
-                        ? $"; enlarge the disk, or delete old records of its largest topic: logctl topics trim {largest} --to 1h"
+                        ? "; enlarge the disk, or delete old records of its largest topic: logctl topics trim "
+                            + SafeText.Arguments(largest, "--to 1h")
                         : $"; its logs use {Units.Size(f.Disk.LogBytes)}"
                 ),
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
@@ -127,13 +131,14 @@ public static class FindingText
                 "this cluster rejects writes. To follow the new primary, run: logctl standby start SOURCE",
             Finding.StandbyRejectsWrites =>
                 "both clusters may reject writes until the switchover or failover ends. See: logctl standby status",
-            Finding.StandbyBlocked f =>
-                $"{f.Topic} is blocked, because {f.Reason}. To preview the repair, run: logctl standby resync {f.Topic}",
+            Finding.StandbyBlocked f => $"{f.Topic} is blocked, because {f.Reason}. To preview the repair, run: logctl standby resync "
+                + SafeText.Arguments(f.Topic),
             Finding.StandbyBehind f =>
                 $"the sync point lacks {Excerpt.OfNames([.. f.Topics])}, because {f.Reason}. See: logctl standby status",
             Finding.TopicsDeferred f => OfDeferred(f.Topics),
             Finding.SourceNotFenced f => $"the former primary at {f.Source} is not fenced yet, so keep clients away from it. "
                 + "If it is gone for good, run: logctl standby stop --execute",
+            Finding.StandbyRetries f => $"the standby cannot follow its source, and retries: {f.Reason}. See: logctl standby status",
             Finding.StandbyNotReady f => $"the standby is not ready for a failover. {f.Problem} See: logctl standby status",
             Finding.RestoreIncomplete f =>
                 $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, and its restore point does "
@@ -222,18 +227,20 @@ public static class FindingText
             Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "
                 + $"Send {Them(f.Count)} again",
             Finding.HalfMessagesUndecided f => $"no producer has decided {Plural.Of(f.Count, "half message")}. Resolve "
-                + $"{Them(f.Count)} with logctl exchanges commit or cancel. For the ids, run: logctl exchanges pending {f.Exchange}",
+                + $"{Them(f.Count)} with logctl exchanges commit or cancel. For the ids, run: logctl exchanges pending "
+                + SafeText.Arguments(f.Exchange),
             Finding.RetentionHeld f => $"{QueueText.TitleOf(f.Group)} holds back the retention of topic {f.Topic}, whose oldest "
                 + $"unprocessed message is {Units.Duration(f.AgeSeconds)} old. Start its consumers, or set retention.ms on the topic. "
                 + $"If it is abandoned, run: logctl {RemovalOf(f.Group, f.Topic)}",
             Finding.DeadLettersWaiting f when RocketMqTopics.GroupOf(f.Topic) is null => $"the automatic dead-letter topic {f.Topic} has "
                 + $"{(f.IsComplete ? "" : "at least ")}{Plural.Of(f.Count, "dead letter")}. Discard {Them(f.Count)} with logctl topics "
-                + $"trim, or fix the cause and run: logctl deadletters redrive {f.Topic}",
+                + $"trim, or fix the cause and run: logctl deadletters redrive {SafeText.Arguments(f.Topic)}",
             Finding.DeadLettersWaiting f => $"RocketMQ group {RocketMqTopics.GroupOf(f.Topic)} has {(f.IsComplete ? "" : "at least ")}"
-                + $"{Plural.Of(f.Count, "dead letter")}. Fix the consumer, and run: logctl deadletters redrive {f.Topic}",
+                + $"{Plural.Of(f.Count, "dead letter")}. Fix the consumer, and run: logctl deadletters redrive "
+                + SafeText.Arguments(f.Topic),
             Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
             Finding.ExchangeNotDrained f => $"exchange {f.Name} has {Plural.Of(f.Count, "message")} that Kafka would never deliver. "
-                + $"Wait for {Them(f.Count)} or cancel {Them(f.Count)}: logctl exchanges pending {f.Name}",
+                + $"Wait for {Them(f.Count)} or cancel {Them(f.Count)}: logctl exchanges pending {SafeText.Arguments(f.Name)}",
             Finding.ExchangesDrained f =>
                 "these exchanges are drained; keep their producers stopped, because Kafka only stores their records: "
                     + $"{Excerpt.OfNames([.. f.Names])}",
@@ -251,7 +258,8 @@ public static class FindingText
             Finding.RollPauses f => "while a node restarts, "
                 + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics reject writes: {Excerpt.OfNames([.. f.Topics])}")
                 + (f.Voters < 3 ? "; the controllers have no majority during the restart" : ""),
-            Finding.OwnSetting f => $"Kafka does not support {f.Key}. Before a rollback: logctl config alter {f.Resource} --unset {f.Key}",
+            Finding.OwnSetting f =>
+                $"Kafka does not support {f.Key}. Before a rollback: logctl config alter {SafeText.Quote($"{f.Resource}")} --unset {f.Key}",
             Finding.AmqpEnds =>
                 "Kafka has no AMQP listeners, exchanges or temporary queues. Durable queues remain as topics and share groups, but "
                     + "are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
@@ -313,8 +321,8 @@ public static class FindingText
     /// <summary>Returns the command that releases an abandoned group's hold on a topic.</summary>
     private static string RemovalOf(DiagnosedGroup group, string topic) =>
         group.Declared is { } queue ? $"queues delete {QueueText.WordsFor(queue.Name, queue.Vhost)}"
-        : group.Description.IsQueue ? $"groups delete {SafeText.Quote(group.Description.Group)}"
-        : $"topics delete {topic}";
+        : group.Description.IsQueue ? $"groups delete {SafeText.Arguments(group.Description.Group)}"
+        : $"topics delete {SafeText.Arguments(topic)}";
 
     private static string Them(long count) => count == 1 ? "it" : "them";
 

@@ -14,13 +14,13 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             return ofQueue;
         var status = diagnosed.Status;
         var group = status.Sample;
-        var name = SafeText.Quote(group.Group);
+        var name = group.Group;
         var unread = Records(PartitionLag.TotalOf(diagnosed.Lags));
-        var members = $"groups describe {name} --members";
+        var members = $"groups describe {SafeText.Arguments(name, "--members")}";
         var since = Units.Duration((group.AtMs - status.SinceMs) / 1000.0);
         var (rest, next) = status.Condition switch
         {
-            Condition.Held when diagnosed.Description.IsBroadcasting => ("is paused", $"groups resume {name}"),
+            Condition.Held when diagnosed.Description.IsBroadcasting => ("is paused", $"groups resume {SafeText.Arguments(name)}"),
             _ when diagnosed.Description.IsBroadcasting => ("is broadcasting, so only its members know their offsets and lag", null),
             Condition.Stopped => ($"has no members, and {unread} unread", null),
             Condition.Healthy => ("is healthy", null),
@@ -31,13 +31,13 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             ),
             Condition.Held when diagnosed.FannedOutTopic is { } topic => (
                 $"is paused for a fan-out of {topic}, with {unread} unread",
-                $"backlog fan-out {name} {topic}"
+                $"backlog fan-out {SafeText.Arguments([name, topic])}"
             ),
-            Condition.Held => ($"is paused, with {unread} unread", $"groups resume {name}"),
-            Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
+            Condition.Held => ($"is paused, with {unread} unread", $"groups resume {SafeText.Arguments(name)}"),
+            Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {SafeText.Arguments(name)}"),
             Condition.Rebalancing when status.JoinCount > 0 => (
                 $"rebalances in a loop: client {status.Culprit} has joined {status.JoinCount} times or more in {since}",
-                $"{members} --watch"
+                $"groups describe {SafeText.Arguments(name, "--members --watch")}"
             ),
             Condition.Rebalancing => (
                 $"has been rebalancing for {since}{(status.Culprit is "" ? "" : $", and waits for {status.Culprit}")}",
@@ -54,14 +54,17 @@ public sealed record GroupStatusText(string Sentence, string? Next)
     {
         var (status, worst, lag) = (diagnosed.Status, all[0], all[0].Sample.Lag);
         var (topic, place) = (lag.Partition.Topic, $"{lag.Partition}{(all.Count > 1 ? $" (and {all.Count - 1} more)" : "")}");
-        var (selected, unread) = ($"{name} --topic {topic}:{lag.Partition.Partition}", Records(all.Sum(one => one.Sample.Lag.Records)));
+        var (selected, unread) = (
+            SafeText.Option("--topic", $"{topic}:{lag.Partition.Partition}"),
+            Records(all.Sum(one => one.Sample.Lag.Records))
+        );
         var since = worst.StillSinceMs is { } stillMs
             ? $"since {TimeText.ToIso(stillMs)} ({Units.Duration((status.Sample.AtMs - stillMs) / 1000.0)})"
             : "";
         var rates =
             $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records/s while {all.Sum(one => one.WrittenPerSecond):0.#} arrive, "
             + $"and is {unread} behind";
-        var (secondsLeft, watch) = (all.Max(one => one.SecondsLeft) ?? 0, $"offsets lag {name} --total --watch");
+        var (secondsLeft, watch) = (all.Max(one => one.SecondsLeft) ?? 0, $"offsets lag {SafeText.Arguments(name, "--total --watch")}");
         var canGrow = worst.Sample.WaitingCount is not null || status.Sample.Members.Count < status.Partitions.Count;
         return status.Condition switch
         {
@@ -74,15 +77,18 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             ),
             Condition.OpenTransaction => (
                 $"is blocked in {place} by the open transaction of {diagnosed.Transaction?.TransactionalId ?? "a producer"} {since}",
-                diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {SafeText.Quote(id)}" : "txn list"
+                diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {SafeText.Arguments(id)}" : "txn list"
             ),
             Condition.TooSlow when canGrow => ($"is too slow, and could use more members: {rates}", watch),
-            Condition.TooSlow => ($"is too slow: {rates}", $"backlog fan-out {name} {topic} --partitions {status.Partitions.Count * 10}"),
+            Condition.TooSlow => (
+                $"is too slow: {rates}",
+                $"backlog fan-out {SafeText.Arguments([name, topic], $"--partitions {status.Partitions.Count * 10}")}"
+            ),
             Condition.Skewed => ($"is skewed onto {place}{OfKey(diagnosed.HeaviestKey)}: {rates}", $"topics analyze {topic} --by key"),
             Condition.Stuck => (
                 $"is stuck at offset {lag.FirstUnreadOffset} of {place} "
                     + $"{since}{(worst.Member is { } member ? $", in member {member.Id} ({member.Client})" : "")}",
-                $"offsets peek {selected}"
+                $"offsets peek {SafeText.Arguments(name, selected)}"
             ),
             Condition.WaitsForBucket => (
                 $"is blocked by tiered storage {since}: the broker cannot read offset {lag.FirstUnreadOffset} of {place} from the "
@@ -92,7 +98,7 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             Condition.Crashing => (
                 $"crashes at offset {lag.FirstUnreadOffset} of {place}, or soon after it: "
                     + $"{(status.JoinCount > 0 ? status.Culprit : "a client")} keeps joining, without progress {since}",
-                $"offsets peek {selected}"
+                $"offsets peek {SafeText.Arguments(name, selected)}"
             ),
             Condition.Expiring => (
                 $"is about to lose records in {place}: retention is close to offset {lag.FirstUnreadOffset}",
@@ -100,17 +106,19 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             ),
             Condition.BeyondEnd => (
                 $"has committed offset {lag.Committed} in {place}, beyond its end at {lag.EndOffset}",
-                $"offsets reset {selected} --to latest"
+                $"offsets reset {SafeText.Arguments(name, $"{selected} --to latest")}"
             ),
             Condition.LostRecords
                 when all.Select(one => one.Sample.Lag).Where(one => one.Skipped is not null).ToList() is [var first, ..] jumped => (
                 $"has skipped up to {Records(jumped.Sum(one => one.Skipped!.Count))} that the log still contains in {first.Partition}"
                     + $"{(jumped.Count > 1 ? $" (and {jumped.Count - 1} more)" : "")}: its position was deleted, and it jumped to the end",
-                $"offsets reset {name} --topic {first.Partition.Topic}:{first.Partition.Partition} --to {first.Skipped!.FromOffset}"
+                $"offsets reset {SafeText.Arguments(name, OptionsToRepeat(first))}"
             ),
             Condition.LostRecords => (
                 $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before the group read them",
-                lag.Position < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
+                lag.Position < worst.Sample.LogStartOffset
+                    ? $"offsets reset {SafeText.Arguments(name, $"{selected} --to earliest")}"
+                    : $"offsets history {SafeText.Arguments(name)}"
             ),
             _ when diagnosed.Description.IsQueue && lag.EndOffset is not null => (
                 $"has an unknown status: its state for {place} is offline",
@@ -119,6 +127,9 @@ public sealed record GroupStatusText(string Sentence, string? Next)
             _ => ($"has an unknown status: no leader of {place} responds", "health"),
         };
     }
+
+    private static string OptionsToRepeat(PartitionLag lag) =>
+        $"{SafeText.Option("--topic", $"{lag.Partition.Topic}:{lag.Partition.Partition}")} --to {lag.Skipped!.FromOffset}";
 
     private static string OfKey(HeavyKey? key) =>
         key is { Share: >= 0.1 }

@@ -18,7 +18,7 @@ public static class PositionText
             return new OffsetPosition.Latest();
         if (text.StartsWith('-') && long.TryParse(text.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out var back))
             return new OffsetPosition.FromEnd(back);
-        if (text.StartsWith('@') && long.TryParse(text.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out var milliseconds))
+        if (text.StartsWith('@') && TimeText.TryParseUnixTimeMs(text.AsSpan(1)) is { } milliseconds)
             return new OffsetPosition.Since(milliseconds);
         if (long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var offset))
             return new OffsetPosition.At(offset);

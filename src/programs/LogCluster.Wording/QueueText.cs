@@ -70,8 +70,11 @@ public static class QueueText
         || LossesOf(queue).Any();
 
     /// <summary>Returns the shell-quoted command-line arguments that select a queue, including <c>--vhost</c> if required.</summary>
-    public static string WordsFor(string name, string host) =>
-        SafeText.Quote(name) + (host is "" or ManagementClient.DefaultHost ? "" : $" --vhost {SafeText.Quote(host)}");
+    public static string WordsFor(string name, string host, string options = "") =>
+        SafeText.Arguments(
+            name,
+            host is "" or ManagementClient.DefaultHost ? options : $"{SafeText.Option("--vhost", host)} {options}".TrimEnd()
+        );
 
     /// <summary>
     /// Returns an AMQP message's exchange and properties, prefixed with <c>amqp.</c>, and its non-text headers, for display. Empty for
@@ -107,7 +110,8 @@ public static class QueueText
         if (diagnosed is { Obstacle: { } obstacle, Status.IsProblem: false })
             return new($"{TitleOf(diagnosed)} cannot forward its dead letters: {obstacle}.", "logctl health");
         var (status, declared) = (diagnosed.Status, diagnosed.Declared);
-        var words = WordsFor(declared?.Name ?? diagnosed.Description.Group, declared?.Vhost ?? "");
+        var (name, host) = (declared?.Name ?? diagnosed.Description.Group, declared?.Vhost ?? "");
+        var words = WordsFor(name, host);
         var count = PartitionLag.TotalOf(diagnosed.Lags);
         var open = Plural.Of(count, "message");
         var stillMs = status.Partitions.Where(one => one.Condition == status.Condition).Min(one => one.StillSinceMs);
@@ -135,7 +139,7 @@ public static class QueueText
                 "is too slow, and could use more consumers: they acknowledge "
                     + $"{status.Partitions.Sum(one => one.ReadPerSecond):0.#} messages/s while "
                     + $"{status.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and the queue has {open}",
-                $"describe {words} --watch"
+                $"describe {WordsFor(name, host, "--watch")}"
             ),
             _ => (null, null),
         };

@@ -62,23 +62,37 @@ public static class RecordJson
     /// </summary>
     public static InputRecord Read(byte[] line, BytesInJson bytes)
     {
+        string? field = null;
         try
         {
             using var document = JsonDocument.Parse(line);
             var record = document.RootElement;
-            IEnumerable<JsonElement> headers = record.TryGetProperty("headers", out var list) ? list.EnumerateArray().ToList() : [];
+            if (!record.TryGetProperty("value", out _))
+                throw new KeyNotFoundException();
             return new(
-                record.TryGetProperty("key", out var key) ? ReadBytes(key, bytes) : null,
-                ReadBytes(record.GetProperty("value"), bytes),
-                [.. headers.Select(header => RecordHeader.Of(header[0].GetString() ?? "", ReadBytes(header[1], bytes)))],
-                record.TryGetProperty("timestamp", out var time) ? time.GetInt64() : null
-            );
+                Field("key", key => ReadBytes(key, bytes)),
+                Field("value", value => ReadBytes(value, bytes)),
+                Field("headers", list => list.EnumerateArray().Select(HeaderOf).ToList()) ?? [],
+                Field("timestamp", time => (long?)time.GetInt64())
+            )
+            {
+                Partition = Field("partition", partition => (int?)partition.GetInt32()),
+            };
+
+            T? Field<T>(string name, Func<JsonElement, T> read) =>
+                record.TryGetProperty(field = name, out var value) && value.ValueKind != JsonValueKind.Null ? read(value) : default;
         }
         catch (Exception e)
             when (e is JsonException or InvalidOperationException or KeyNotFoundException or FormatException or IndexOutOfRangeException)
         {
-            throw new FormatException("""is not a record such as {"key":"k","value":"v","headers":[["name","value"]]}""", e);
+            const string Example = """{"key":"k","value":"v","headers":[["name","value"]],"timestamp":1767225600000,"partition":0}""";
+            throw new FormatException(
+                field is null ? $"is not a record such as {Example}" : $"has an invalid \"{field}\". Use {Example}",
+                e
+            );
         }
+
+        RecordHeader HeaderOf(JsonElement header) => RecordHeader.Of(header[0].GetString() ?? "", ReadBytes(header[1], bytes));
     }
 
     private static byte[]? ReadBytes(JsonElement value, BytesInJson bytes) =>
@@ -163,7 +177,11 @@ public static class RecordJson
 }
 
 /// <summary>A record from the input of a command. Without a timestamp it gets the current time.</summary>
-public sealed record InputRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers, long? TimestampMs);
+public sealed record InputRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers, long? TimestampMs)
+{
+    /// <summary>The partition that an exported record was in; null to select one by the key.</summary>
+    public int? Partition { get; init; }
+}
 
 /// <summary>How keys and values, which are bytes, appear in JSON.</summary>
 public enum BytesInJson

@@ -11,7 +11,7 @@ public static class WarningText
         warning switch
         {
             PlanWarning.GroupRunning w => $"Group {w.Group} is running, and its members would overwrite this. First stop them"
-                + (w.CanBeHeld ? $", or pause the group: logctl groups pause {SafeText.Quote(w.Group)}" : "."),
+                + (w.CanBeHeld ? $", or pause the group: logctl groups pause {SafeText.Arguments(w.Group)}" : "."),
             PlanWarning.GroupPaused w => "The members pause briefly, and then resume."
                 + (
                     w.Uncommitted.Count == 0
@@ -54,7 +54,7 @@ public static class WarningText
             PlanWarning.TopicInBackup { AgeSeconds: { } seconds } w =>
                 $"The backup contains {w.Topic} as it was {Units.Duration(seconds)} ago"
                     + (w.NewerCount == 0 ? "" : $", without {Plural.Of(w.NewerCount, "newer record")}")
-                    + $". For {Units.ExactDuration(w.RetentionMs)} you can restore it: logctl restore topic {w.Topic}",
+                    + $". For {Units.ExactDuration(w.RetentionMs)} you can restore it: logctl restore topic {SafeText.Arguments(w.Topic)}",
             PlanWarning.TopicInBackup w => $"The backup does not contain {w.Topic}, so you cannot undo this. First run: logctl backup now",
             PlanWarning.InternalTopicDeleted { Topic: CoordinatorKind.GroupTopic } w =>
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
@@ -71,11 +71,24 @@ public static class WarningText
             PlanWarning.GroupContinuesAtStart w => $"Group {w.Group} has not consumed all deleted records, and continues at the new start.",
             PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
             PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
-            PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
+            PlanWarning.ExchangeAffected w =>
+                $"An exchange may still have messages to deliver. See: logctl exchanges pending {SafeText.Arguments(w.Exchange)}",
             PlanWarning.ExchangeDeleted w =>
-                $"Pending RocketMQ delays, retries and half messages are deleted too. See: logctl exchanges pending {w.Exchange}",
-            PlanWarning.SettingDeletes w => $"{w.Key} can delete records."
-                + (w.ExpiringCount is { } count ? $" Currently older than that: {Plural.Of(count, "record")}." : ""),
+                "Pending RocketMQ delays, retries and half messages are deleted too. See: logctl exchanges pending "
+                    + SafeText.Arguments(w.Exchange),
+            PlanWarning.SettingDeletes w => $"{w.Key} can delete records. {AmountOf(w)}",
+            PlanWarning.RetentionResumed =>
+                "Records beyond the retention limits, and messages whose TTL has expired, are deleted immediately. "
+                    + "Let the consumers catch up first.",
+            PlanWarning.PolicyRemoves w =>
+                $"{w.Key} removes {(w.CountMax is { } count ? $"up to {Plural.Of(count, "message")}" : "an unknown number of messages")} "
+                    + $"from {Excerpt.OfNames([.. w.Queues])}. Unless they are dead-lettered, you can recover them only from a backup.",
+            PlanWarning.TableReplaced w => $"This replaces the whole {w.Field}, and removes {string.Join(", ", w.Removed)}.",
+            PlanWarning.LastAdministrator w => $"{w.User} is the only administrator, and would lose that tag.",
+            PlanWarning.SchemasRejected => "Topics with schema validation then reject records that use these versions.",
+            PlanWarning.VoterRunning w =>
+                $"Warning: controller {w.Node} is still running. With controller.quorum.auto.join.enable=true it becomes a voter "
+                    + "again at its next start, and on Apache Kafka immediately. Stop it, or disable that setting.",
             PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",
             PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} receives these records, unless you specify another target.",
             PlanWarning.OriginsFromHeaders w =>
@@ -102,7 +115,10 @@ public static class WarningText
             PlanWarning.ConsumersPaused => "The consumers pause briefly, and then resume.",
             PlanWarning.MessageSkipped => "This message is discarded, and never redelivered. Other messages are not affected.",
             PlanWarning.RedrivenLettersEnded =>
-                "All redriven messages, including those from earlier runs, are then removed from this queue.",
+                "All redriven messages, including those from earlier runs, are then removed from this queue, "
+                    + "up to the first message that was not redriven.",
+            PlanWarning.RedrivenLettersOmitted w =>
+                $"The move discards {Plural.Of(w.Count, "dead letter")} that a redrive has already sent back, instead of duplicating them.",
             PlanWarning.MessagesPurged w =>
                 $"This discards all waiting messages, currently {w.Count}. You can recover them only from a backup."
                     + (w.KeptCount == 0 ? "" : $" Consumers keep {Plural.Of(w.KeptCount, "unacknowledged message")}."),
@@ -123,6 +139,15 @@ public static class WarningText
                 $"This closes {Plural.Of(w.Count, "connection")}. Unacknowledged messages are requeued, and exclusive queues are "
                     + "deleted. Most clients reconnect.",
             _ => throw new UnreachableException($"{warning} has no sentence."),
+        };
+
+    private static string AmountOf(PlanWarning.SettingDeletes warning) =>
+        warning switch
+        {
+            { Count: null } => "Their number is unknown.",
+            { Key: PlanWarning.SettingDeletes.TimeKey } => $"Currently older than that: {Plural.Of(warning.Count, "record")}.",
+            { Key: PlanWarning.SettingDeletes.SizeKey } => $"Currently beyond that size: about {Plural.Of(warning.Count, "record")}.",
+            _ => $"Compaction keeps only the latest value of each key, in currently {Plural.Of(warning.Count, "record")}.",
         };
 
     private static string Skipped(PlanWarning.PositionMoves moves) =>

@@ -16,8 +16,15 @@ public sealed partial class CommandTreeTests
     private const string ImmediateVerbs =
         "create add register init bind produce publish alter apply set level password use pause resume start stop now";
 
-    /// <summary>This command applies immediately, but requires <c>--execute</c> to remove replicas.</summary>
-    private const string PartlyImmediate = "topics alter";
+    /// <summary>These commands apply immediately, but require <c>--execute</c> to delete data or remove replicas.</summary>
+    private static readonly string[] PartlyImmediate =
+    [
+        "topics alter",
+        "topics apply",
+        "config alter",
+        "amqp policies set",
+        "amqp operator-policies set",
+    ];
 
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
 
@@ -104,7 +111,9 @@ public sealed partial class CommandTreeTests
         );
         Assert.Equal(
             Commands
-                .Where(command => Has(command.Help, "--dry-run") && (!Has(command.Help, "--execute") || command.Name == PartlyImmediate))
+                .Where(command =>
+                    Has(command.Help, "--dry-run") && (!Has(command.Help, "--execute") || PartlyImmediate.Contains(command.Name))
+                )
                 .Select(command => command.Name)
                 .Order(StringComparer.Ordinal),
             ImmediateChanges.Select(change => change.Name).Order(StringComparer.Ordinal)
@@ -114,7 +123,7 @@ public sealed partial class CommandTreeTests
     [Fact]
     public void Every_change_has_execute_unless_it_only_creates_or_configures()
     {
-        Assert.All(Commands.Where(command => Has(command.Help, "--dry-run") && command.Name != PartlyImmediate), command =>
+        Assert.All(Commands.Where(command => Has(command.Help, "--dry-run") && !PartlyImmediate.Contains(command.Name)), command =>
             Assert.NotEqual(CreatesOrConfigures(command.Name), Has(command.Help, "--execute"))
         );
 

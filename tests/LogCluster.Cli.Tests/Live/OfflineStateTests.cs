@@ -91,7 +91,10 @@ public sealed class OfflineStateTests
         "/api/queue/emptying",
         "/api/queue/redrive",
         "/api/restore",
+        "/api/restore/resumption",
+        "/api/users/change",
         "/api/schema",
+        "/api/standby",
     ];
 
     [Fact]

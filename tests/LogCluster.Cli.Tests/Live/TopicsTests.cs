@@ -90,7 +90,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         await File.WriteAllTextAsync(file, """[{"name": "wide", "replicas": 9}]""");
         (await Logctl.RunAsync($"topics apply {file} --wait 5s")).Failed(1, "Waiting for brokers");
         await File.WriteAllTextAsync(file, """[{"nme": "t"}]""");
-        (await Logctl.RunAsync($"topics apply {file}")).Failed(1, "no nme");
+        (await Logctl.RunAsync($"topics apply {file}")).Failed(1, "line 1, at $[0].nme: The field is unknown");
         File.Delete(file);
     }
 

@@ -24,7 +24,7 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
     }
 
     [Fact]
-    public async Task A_client_file_of_another_cluster_is_rejected_unless_the_user_overrides_its_address()
+    public async Task A_client_file_of_another_cluster_is_rejected_unless_a_context_was_saved_with_it()
     {
         var topic = await live.NewTopicAsync(1);
         var file = _directory.Write("staging.properties", "bootstrap.servers=127.0.0.1:1\n");
@@ -34,9 +34,21 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
         await shell.LinesAsync($"context set prod {live.Broker.Bootstrap}");
         (await shell.RunAsync(delete)).Failed(2, "The context prod selects");
 
-        Assert.Contains(topic, await shell.ColumnsAsync($"-b {live.Broker.Bootstrap} --command-config {file} topics list", "topic"));
+        (await shell.RunAsync($"-b {live.Broker.Bootstrap} {delete}")).Failed(2, "does not respond, and may be another cluster");
         await shell.LinesAsync($"context set prod {live.Broker.Bootstrap} --command-config {file}");
         Assert.Contains(topic, await shell.ColumnsAsync("topics list", "topic"));
+    }
+
+    [Fact]
+    public async Task Bootstrap_and_a_client_file_must_lead_to_the_same_cluster()
+    {
+        var topic = await live.NewTopicAsync(1);
+        await using var other = await BrokerProcess.StartAsync();
+        var delete = $"-b {live.Broker.Bootstrap} topics delete {topic} --execute --command-config";
+        var staging = _directory.Write("staging.properties", $"bootstrap.servers={other.Bootstrap}\n");
+        (await Logctl.RunAsync($"{delete} {staging}")).Failed(2, $"bootstrap.servers={other.Bootstrap}, which is another cluster");
+        var alias = _directory.Write("alias.properties", $"bootstrap.servers=localhost:{live.Broker.Bootstrap.Split(':')[^1]}\n");
+        await Logctl.LinesAsync($"{delete} {alias}");
     }
 
     [Theory]
@@ -53,7 +65,8 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
         await Logctl.LinesAsync($"produce {topic} -p 1", "a\nb\nc");
         var text = content.Replace("TOPIC", topic, StringComparison.Ordinal).Replace("GROUP", group, StringComparison.Ordinal);
         await Logctl.LinesAsync($"offsets import {group} {_directory.Write("offsets.csv", text)} --execute");
-        Assert.Equal(["topic,partition,offset", $"{topic},1,2"], await Logctl.LinesAsync($"offsets export {group}"));
+        Assert.Equal([$"{topic},1,2"], await Logctl.LinesAsync($"offsets export {group}"));
+        Assert.Equal(["topic,partition,offset", $"{topic},1,2"], await Logctl.LinesAsync($"offsets export {group} -o csv"));
     }
 
     [Theory]
@@ -105,6 +118,48 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
         await using (var stream = File.OpenWrite(file))
             stream.SetLength(TextFile.LengthMax + 1);
         (await Logctl.RunAsync(typed)).Failed(exitCode, $"{file} exceeds 64 MiB");
+    }
+
+    [Theory]
+    [InlineData("topics", "[\n{\"name\": \"a\",\n\"partitions\": \"six\"}]", "line 3, at $[0].partitions: ")]
+    [InlineData("topics", "[{\"name\": \"a\"},\r\n{\"name\": \"b\", \"partition\": 6}]", "line 2, at $[1].partition: ")]
+    [InlineData("topics", "[{\"name\": \"a\", \"name\": \"b\"}]", "line 1, at $[0].name: ")]
+    [InlineData("topics", "[{\"name\": \"a\"}\n{\"name\": \"b\"}]", "line 2, at $[1]: '{' is invalid after a value")]
+    [InlineData("topics", "{\"name\": \"a\"}", "line 1, at $: The file must contain a list")]
+    [InlineData("topics", "[{\"name\": \"a\"}, {\"partitions\": 1}]", "at $[1]: an entry requires either a name or a group")]
+    [InlineData("topics", "[{\"name\": \"a\", \"config\": {\"retention.ms\": null}}]", "the setting retention.ms requires")]
+    [InlineData("topics", "[null]", "contains null instead of an entry")]
+    [InlineData("users", "[{\"name\": \"a\",\n\"acls\": [{\"denny\": true}]}]", "line 2, at $[0].acls[0].denny: ")]
+    public async Task A_JSON_error_names_the_line_and_the_field(string kind, string content, string reason) =>
+        (await Logctl.RunAsync($"{kind} apply {_directory.Write("saved.json", content)}")).Failed(1, reason);
+
+    [Fact]
+    public async Task A_topics_file_may_have_comments_and_trailing_commas()
+    {
+        var topic = live.NewName("edited");
+        var file = _directory.Write("topics.json", $"// Owned by billing.\r\n[{{\"name\": \"{topic}\", \"partitions\": 2,}},]\r\n");
+        await Logctl.LinesAsync($"topics apply {file}");
+        Assert.Equal(["2"], await Logctl.ColumnsAsync($"topics list {topic}", "partitions"));
+    }
+
+    [Fact]
+    public async Task Exported_records_return_to_their_partitions()
+    {
+        var (source, copy, narrow) = (await live.NewTopicAsync(3), await live.NewTopicAsync(3), await live.NewTopicAsync(1));
+        for (var partition = 0; partition < 3; partition++)
+            await Logctl.LinesAsync($"produce {source} -p {partition} --key same", $"value {partition}");
+        var export = string.Join('\n', (await Logctl.LinesAsync($"consume {source} -o jsonl")).Order(StringComparer.Ordinal));
+
+        await Logctl.LinesAsync($"produce {copy} --format jsonl", export);
+        var copied = await Logctl.ColumnsAsync($"consume {copy}", "partition", "value");
+        Assert.Equal(["0 value 0", "1 value 1", "2 value 2"], copied.Order(StringComparer.Ordinal));
+        Assert.Equal(3, (await Logctl.ColumnsAsync($"search {source} --key same", "value")).Length);
+        (await Logctl.RunAsync($"produce {narrow} --format jsonl", export)).Failed(1, "Line 2 belongs in partition 1");
+        await Logctl.LinesAsync($"produce {narrow} --format jsonl --partitioner murmur2", export);
+        (await Logctl.RunAsync($"produce {copy} --format jsonl", """{"value":"v","timestamp":"today"}""")).Failed(
+            1,
+            "invalid \"timestamp\""
+        );
     }
 
     [Fact]

@@ -29,7 +29,7 @@ public sealed class UsersTests
             "wrong.json",
             """[{"name":"shop","acls":[{"resource":"cluster","operations":["all"],"denny":true}]}]"""
         );
-        (await logctl.RunAsync($"users apply {misspelt}")).Failed(1, "no denny");
+        (await logctl.RunAsync($"users apply {misspelt}")).Failed(1, ".denny: The field is unknown");
     }
 
     [Theory]

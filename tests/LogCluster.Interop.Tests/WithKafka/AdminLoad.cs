@@ -45,7 +45,7 @@ internal sealed class AdminLoad(int seed)
                 return DoAsync(broker, "INVALID_PARTITIONS", ["topics", "alter", any, "--partitions", $"{_topics[any].Partitions}"]);
             case < 6 when any is not null:
                 _topics[any] = _topics[any] with { RetentionMs = _random.Next(1, 9) * 10_000_000 };
-                return DoAsync(broker, null, ["topics", "alter", any, "--set", $"retention.ms={_topics[any].RetentionMs}"]);
+                return DoAsync(broker, null, ["topics", "alter", any, "--set", $"retention.ms={_topics[any].RetentionMs}", "--execute"]);
             default:
                 string[] names = [.. Enumerable.Range(0, _random.Next(1, TopicsPerRequestMax + 1)).Select(_ => $"topic-{seed}-{_made++}")];
                 foreach (var name in names)

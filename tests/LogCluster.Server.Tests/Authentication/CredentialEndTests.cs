@@ -122,7 +122,7 @@ public sealed class CredentialEndTests : IAsyncLifetime
 
         await _admin.Users.SetPasswordAsync("bob", Password);
         var refusal = await Assert.ThrowsAsync<AdminException>(() => new UserDeletion(_admin).PlanAsync("admin"));
-        Assert.Equal(AdminFault.UserDeletionRisky, refusal.Fault);
+        Assert.Equal(AdminFault.ForceRequired, refusal.Fault);
         Assert.Equal("admin", (await new UserDeletion(_admin) { IsForced = true }.PlanAsync("admin")).User);
     }
 
@@ -138,7 +138,7 @@ public sealed class CredentialEndTests : IAsyncLifetime
         response.EnsureSuccessStatusCode();
         await _admin.Acls.AddAsync([Allow("bob", AclOperation.All, Resource.Cluster)]);
         var refusal = await Assert.ThrowsAsync<AdminException>(() => new UserDeletion(_admin).PlanAsync("admin"));
-        Assert.Equal(AdminFault.UserDeletionRisky, refusal.Fault);
+        Assert.Equal(AdminFault.ForceRequired, refusal.Fault);
 
         await new UserChange(_admin, "bob").ApplyAsync(Password);
         Assert.Equal("admin", (await new UserDeletion(_admin).PlanAsync("admin")).User);

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace LogCluster.Admin.Amqp;
 
 /// <summary>
@@ -112,6 +114,9 @@ public sealed record AmqpKind(string Id, string Singular, string Plural, AmqpFie
         new("policies", "policy", "policies", PolicyFields),
         new("operator-policies", "operator policy", "operator policies", PolicyFields),
     ];
+
+    [JsonIgnore]
+    public bool IsPolicy => Id is "policies" or "operator-policies";
 
     private static AmqpField[] PolicyFields =>
         [

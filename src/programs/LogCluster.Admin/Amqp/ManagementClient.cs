@@ -185,6 +185,7 @@ public sealed class ManagementClient(Cluster cluster)
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
+            Type = $"{row["type"]}",
             IsOrphaned = (bool?)row["orphaned"] == true,
             IsAutomaticDeadLetterQueue = (bool?)row["automatic_dead_letter_queue"] == true,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
@@ -225,6 +226,10 @@ public sealed class ManagementClient(Cluster cluster)
         {
             Connection = $"{row["channel_details"]!["connection_name"]}",
             Prefetch = (int)row["prefetch_count"]!,
+            Channel = (string?)row["channel_details"]!["name"],
+            Name = (string?)row["client_name"],
+            Unacknowledged = (int?)row["messages_unacknowledged"],
+            OldestDeliverySeconds = (long?)row["oldest_delivery_age_ms"] / 1000.0,
             Acknowledges = (bool)row["ack_required"]!,
             Selector = (row["arguments"] as JsonObject)?["selector"]?.ToString(),
         };
@@ -348,6 +353,9 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     public required string? Policy { get; init; }
 
+    /// <summary>The queue type: classic or quorum.</summary>
+    public string Type { get; init; } = "classic";
+
     /// <summary>Whether it is the dead-letter queue of a subscription that was deleted.</summary>
     public bool IsOrphaned { get; init; }
 
@@ -409,6 +417,18 @@ public sealed record QueueConsumer(string Id, string Client)
 {
     /// <summary>The AMQP connection name; null for a share group member.</summary>
     public string? Connection { get; init; }
+
+    /// <summary>The AMQP channel name, within which the consumer tag is unique; null for a share group member.</summary>
+    public string? Channel { get; init; }
+
+    /// <summary>The name that the application has given its connection; null if it has none.</summary>
+    public string? Name { get; init; }
+
+    /// <summary>The deliveries that the consumer has not acknowledged; null for a share group member, and on older nodes.</summary>
+    public int? Unacknowledged { get; init; }
+
+    /// <summary>The age of the oldest of those deliveries; null without one.</summary>
+    public double? OldestDeliverySeconds { get; init; }
 
     /// <summary>The prefetch count; 0 for no limit, and null for a share group member.</summary>
     public int? Prefetch { get; init; }

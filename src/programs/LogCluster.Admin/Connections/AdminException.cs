@@ -48,7 +48,7 @@ public enum AdminFault
     UserUnknown,
 
     /// <summary>A check has failed that an operator with more knowledge may override.</summary>
-    UserDeletionRisky,
+    ForceRequired,
     AclUnknown,
     QueueUnknown,
     QueuesUnavailable,
@@ -58,4 +58,9 @@ public enum AdminFault
 
     /// <summary>The input is invalid regardless of the cluster state.</summary>
     InvalidInput,
+    FeatureUnknown,
+    AccessKeyUnknown,
+
+    /// <summary>Topics, subjects or ACLs already use the prefix of a new tenant.</summary>
+    PrefixInUse,
 }

@@ -11,6 +11,9 @@ public sealed class ConnectionPool(ClusterAccess access) : IDisposable
     private readonly Dictionary<(string Address, NodeId? Broker), Task<BrokerConnection>> _connections = [];
     private string? _clusterId = access.ClusterId;
 
+    /// <summary>The id that the nodes report; null until one has reported it.</summary>
+    public string? ClusterId => _clusterId;
+
     /// <summary>
     /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond, and
     /// <see cref="OtherClusterException"/> if it belongs to another cluster.

@@ -6,6 +6,9 @@ namespace LogCluster.Admin.Connections;
 /// <summary>The metadata quorum as its leader describes it.</summary>
 public sealed class QuorumInfo(DescribeQuorumResponse response)
 {
+    /// <summary>How long a node may be unresponsive before that is a problem, even on a busy machine.</summary>
+    public const double SilenceSecondsMax = 3;
+
     /// <summary>
     /// The time without a fetch after which a controller counts as unresponsive: three missed fetches, at two or more per second.
     /// </summary>

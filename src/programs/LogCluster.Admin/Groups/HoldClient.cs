@@ -11,6 +11,8 @@ namespace LogCluster.Admin.Groups;
 /// </summary>
 internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
 {
+    private static readonly TimeSpan PropagationTimeMax = TimeSpan.FromSeconds(5);
+
     /// <summary>Describes a group, and throws unless both its protocol type and its coordinator support pausing.</summary>
     public async Task<GroupDescription> RequireHoldableAsync(string group)
     {
@@ -45,6 +47,10 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
             [new(GroupSample.HeldKey, ConfigChange.DeleteOperation, null)],
             validateOnly: false
         );
+        // The coordinator learns of the change a moment later. Until then, the next operation would take the group for paused.
+        var delay = new RetryDelay(cluster.Time, PropagationTimeMax);
+        while (!delay.IsOver && await notes.FetchAsync(group) is { IsHeld: true })
+            await delay.WaitAsync();
         return before != "false";
     }
 

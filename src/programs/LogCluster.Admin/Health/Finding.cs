@@ -51,6 +51,7 @@ public abstract record Finding
                 or StandbyBlocked
                 or StandbyBehind
                 or StandbyNotReady
+                or StandbyRetries
                 or SourceNotFenced
                 or TopicsDeferred
                 or QueueNameShadowed
@@ -71,6 +72,9 @@ public abstract record Finding
     public sealed record BrokersUnreachable(int Count, int Total) : Finding;
 
     public sealed record ClientsServed : Finding;
+
+    /// <summary>The brokers are reachable, but the cluster is a standby or is fenced.</summary>
+    public sealed record ClientsNotServed(bool IsFenced) : Finding;
 
     public sealed record PartitionsUnusable(int Unwritable, int Unreadable, int Total) : Finding;
 
@@ -216,6 +220,9 @@ public abstract record Finding
     /// <summary>A failover would fail, or lose more than the lag limit allows.</summary>
     /// <param name="Problem">One or more sentences.</param>
     public sealed record StandbyNotReady(string Problem) : Finding;
+
+    /// <summary>The standby cannot take a sync point, for example because its source is unreachable.</summary>
+    public sealed record StandbyRetries(string Reason) : Finding;
 
     /// <summary>A promotion has left these topics hidden, because they have unavailable partitions.</summary>
     public sealed record TopicsDeferred(IReadOnlyList<string> Topics) : Finding;

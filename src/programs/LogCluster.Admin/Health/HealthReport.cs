@@ -51,12 +51,13 @@ public static class HealthReport
             ];
         }
 
+        var standby = admin.Standby.TryDescribeAsync();
         return
         [
-            await CheckVisibleAsync("clients", () => PartitionChecks.ClientsAsync(admin)),
+            await CheckVisibleAsync("clients", async () => await PartitionChecks.ClientsAsync(admin, await standby)),
             await CheckVisibleAsync("controllers", () => NodeChecks.ControllersAsync(admin)),
             await CheckVisibleAsync("brokers", () => NodeChecks.BrokersAsync(admin)),
-            await CheckVisibleAsync("leaders", () => PartitionChecks.LeadersAsync(admin)),
+            await CheckVisibleAsync("leaders", async () => await PartitionChecks.LeadersAsync(admin, await standby)),
             await CheckVisibleAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
             await CheckVisibleAsync("internal", () => InternalTopicChecks.RunAsync(admin)),
             await CheckVisibleAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
@@ -80,7 +81,7 @@ public static class HealthReport
                 ),
                 await CheckVisibleAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
                 await CheckVisibleAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
-                await CheckVisibleAsync("standby", async () => StandbyChecks.Of(await admin.Standby.TryDescribeAsync())),
+                await CheckVisibleAsync("standby", async () => StandbyChecks.Of(await standby)),
             }.Where(check => check.Summary is not null || !check.IsHealthy),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];

@@ -8,9 +8,6 @@ namespace LogCluster.Admin.Health;
 /// <summary>Checks of controllers, brokers and their disks.</summary>
 public static class NodeChecks
 {
-    /// <summary>How long a node may be unresponsive before that is a problem, even on a busy machine.</summary>
-    public const double SilenceSecondsMax = 3;
-
     private static readonly TimeSpan RenewalTimeMin = TimeSpan.FromDays(14);
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> ControllersAsync(AdminClient admin)
@@ -42,7 +39,7 @@ public static class NodeChecks
         return new Finding.QuorumLed(quorum.Partition.LeaderId, quorum.Partition.LeaderEpoch, count, late);
     }
 
-    private static List<Finding> Silent(QuorumInfo quorum) => LaterThan(quorum, SilenceSecondsMax);
+    private static List<Finding> Silent(QuorumInfo quorum) => LaterThan(quorum, QuorumInfo.SilenceSecondsMax);
 
     private static List<Finding> LaterThan(QuorumInfo quorum, double seconds) =>
         [
@@ -82,7 +79,7 @@ public static class NodeChecks
         var missing = withReplicas.Except(known).Order();
         var former = await admin.Nodes.FindFormerBrokersAsync(
             brokers.Where(broker => !withReplicas.Contains(broker.Info.Id.Value)),
-            TimeSpan.FromSeconds(SilenceSecondsMax)
+            TimeSpan.FromSeconds(QuorumInfo.SilenceSecondsMax)
         );
         var stranded = await Task.WhenAll(
             brokers

@@ -1,5 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Topics;
+using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
 
@@ -12,9 +13,9 @@ internal static class PartitionChecks
     private const long FreeBytesMin = 4 << 20;
 
     /// <summary>Checks how partition failures affect clients. The other checks report the causes.</summary>
-    public static async Task<(Finding? Summary, List<Finding> Problems)> ClientsAsync(AdminClient admin)
+    public static async Task<(Finding? Summary, List<Finding> Problems)> ClientsAsync(AdminClient admin, StandbyReport? standby)
     {
-        var (places, _) = await PlacesAsync(admin);
+        var places = WithoutBlocked((await PlacesAsync(admin)).Places, standby);
         // Clients cannot use a wrong advertised address either.
         var unreachable = await FindDownAsync(admin.Cluster);
         var unreadable = places.Where(place => place.Info.IsOfflineWithout(unreachable)).ToList();
@@ -30,15 +31,17 @@ internal static class PartitionChecks
         if (places.Count == 0 && unreachable.Count > 0)
             return (null, [new Finding.BrokersUnreachable(unreachable.Count, (await admin.Cluster.DescribeAsync([])).Brokers.Count)]);
 
+        var isServing = standby is null or { State.Role: StandbyRole.None or StandbyRole.Verifying };
         return (
-            new Finding.ClientsServed(),
+            isServing ? new Finding.ClientsServed() : new Finding.ClientsNotServed(standby!.State.Role == StandbyRole.Fenced),
             unwritable == 0 ? [] : [new Finding.PartitionsUnusable(unwritable, unreadable.Count, places.Count)]
         );
     }
 
-    public static async Task<(Finding? Summary, List<Finding> Problems)> LeadersAsync(AdminClient admin)
+    public static async Task<(Finding? Summary, List<Finding> Problems)> LeadersAsync(AdminClient admin, StandbyReport? standby)
     {
         var (places, silent) = await PlacesAsync(admin);
+        places = WithoutBlocked(places, standby);
         var offline = places.Where(place => place.Info.IsOfflineWithout(silent)).ToList();
         var problems = Problem(offline, ids => new Finding.Leaderless(ids));
         if (offline.Exists(place => place.Info.InSync.Count == 0))
@@ -160,6 +163,13 @@ internal static class PartitionChecks
             silent.Remove(wrong.Broker);
         return ([.. metadata.Topics.Values.OrderBy(topic => topic.IsInternal).SelectMany(topic => topic.Places)], silent);
     }
+
+    /// <summary>Omits the blocked copies of a standby, which the standby check reports with their real cause.</summary>
+    private static List<PartitionPlace> WithoutBlocked(List<PartitionPlace> places, StandbyReport? standby) =>
+        standby?.Topics.Where(topic => topic.Status == CopyStatus.Blocked).Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal)
+            is { Count: > 0 } blocked
+            ? places.FindAll(place => !blocked.Contains(place.Id.Topic))
+            : places;
 
     private static async Task<HashSet<int>> FindDownAsync(Cluster cluster) =>
         [.. (await cluster.Probes.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];

@@ -33,6 +33,7 @@ public static class StandbyChecks
                     .GroupBy(topic => topic.Problem, topic => topic.Name, StringComparer.Ordinal)
                     .Select(same => new Finding.StandbyBehind([.. same], same.Key)),
                 .. report.Problems.Select(problem => new Finding.StandbyNotReady(problem)),
+                .. report.RetryReason.Length > 0 ? [new Finding.StandbyRetries(report.RetryReason)] : Array.Empty<Finding>(),
             ]
         );
     }

@@ -16,6 +16,8 @@ public sealed class AclReplacement(AdminClient admin)
         var acls = await admin.Acls.ListAsync(new());
         var byPrincipal = acls.ToLookup(acl => acl.Principal, StringComparer.Ordinal);
         var plan = wanted.ToDictionary(user => user.Key, user => ChangesOf(user.Key, user.Value), StringComparer.Ordinal);
+        foreach (var added in plan.Values.SelectMany(changes => changes.Added))
+            AclChange.RequireMatchable(added);
         var deleted = plan.Values.SelectMany(changes => changes.Deleted).ToList();
         var remaining = acls.Except(deleted).Concat(plan.Values.SelectMany(changes => changes.Added));
         if (UserGrants.FindSoleProtection(deleted, remaining) is { } sole)

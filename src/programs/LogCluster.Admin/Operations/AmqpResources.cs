@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -16,6 +17,8 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
     private const string BindingKey = "properties_key";
     private const string NoLimit = "-1";
     private const string AdministratorTag = "administrator";
+
+    private static readonly string[] KnownTags = [AdministratorTag, "monitoring", "policymaker", "management", "impersonator"];
 
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
@@ -36,7 +39,8 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
     /// Plans creating or updating a resource, filling omitted fields with their current values or defaults. It validates patterns here,
     /// because the cluster revokes a permission whose replacement it rejects.
     /// </summary>
-    public async Task<AmqpChange> PlanSetAsync(Values given)
+    /// <param name="isForced">Whether to accept a tag that grants nothing.</param>
+    public async Task<AmqpChange> PlanSetAsync(Values given, bool isForced = false)
     {
         var before = await FindAsync(given);
         var after = kind.Fields.ToDictionary(
@@ -48,38 +52,97 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
             throw new AdminException(
                 $"Exchange {after["name"]} exists with other properties, which AMQP cannot change. Use a policy, or delete it first."
             );
-        return new(before, after);
+        if (before is null)
+            NewNames.RequireTrimmed(kind.Singular, after.GetValueOrDefault("name"));
+        if (!isForced && TagsOf(after).Except([.. KnownTags, .. TagsOf(before)], StringComparer.Ordinal).FirstOrDefault() is { } unknown)
+            throw new AdminException(
+                $"The tag {unknown} grants nothing. Use {string.Join(", ", KnownTags)}, separated by commas.",
+                AdminFault.ForceRequired
+            );
+        return new(before, after)
+        {
+            Changes =
+            [
+                .. from field in kind.Fields
+                where field.Type != AmqpFieldType.Password && after[field.Name] != (before?[field.Name] ?? "")
+                select new Difference(field.Label, before?[field.Name], after[field.Name]),
+            ],
+            Warnings = [.. await FindLossesAsync(before, after), .. await ForecastAsync(before, after)],
+        };
     }
 
-    /// <summary>Returns a sentence about an effect of the change that is probably unintended; null without one.</summary>
-    public async Task<string?> FindRiskAsync(AmqpChange change)
+    /// <summary>Plans saving a form, which either adds a resource or edits the one that it has shown.</summary>
+    /// <param name="former">The shown values; null for a new resource.</param>
+    public async Task<AmqpChange> PlanEditAsync(Values given, Values? former)
     {
-        foreach (var field in kind.Fields.Where(field => field.Type == AmqpFieldType.Table && change.Before is not null))
+        var change = await PlanSetAsync(given);
+        if (change.Before is not null && former is null)
+            throw new AdminException($"This {kind.Singular} already exists. Edit it instead.");
+        // A binding consists only of keys, so editing replaces it.
+        return kind == AmqpKind.Bindings && former is not null && change.After.Except(former).Any()
+            ? change with
+            {
+                Replaced = (await PlanDeletionAsync(former)).Resource,
+            }
+            : change;
+    }
+
+    /// <summary>Applies a change. A new binding is created before the one that it replaces is deleted, so no message is missed.</summary>
+    public async Task ApplyAsync(AmqpChange change)
+    {
+        await SetAsync(change);
+        if (change.Replaced is not null)
+            await DeleteAsync(change.Replaced);
+    }
+
+    private static string[] TagsOf(Values? user) =>
+        (user?.GetValueOrDefault("tags") ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    private static bool IsAdministrator(Values? user) => TagsOf(user).Contains(AdministratorTag, StringComparer.Ordinal);
+
+    /// <summary>Returns warnings about the table entries and the last administrator tag that a change removes.</summary>
+    private async Task<List<PlanWarning>> FindLossesAsync(Values? before, Values after)
+    {
+        List<PlanWarning> warnings = [];
+        foreach (var field in kind.Fields.Where(field => field.Type == AmqpFieldType.Table && before is not null))
         {
-            var kept = TableOf(field, change.After[field.Name]);
-            if (
-                TableOf(field, change.Before![field.Name])
-                    .Where(pair => !kept.ContainsKey(pair.Key))
-                    .Select(pair => $"{pair.Key}={pair.Value}")
-                    .ToList()
-                is [_, ..] removed
-            )
-                return $"This replaces the whole {field.Name}, and removes {string.Join(", ", removed)}.";
+            var kept = TableOf(field, after[field.Name]);
+            if (TableOf(field, before![field.Name]).Where(pair => !kept.ContainsKey(pair.Key)).ToList() is [_, ..] removed)
+                warnings.Add(new PlanWarning.TableReplaced(field.Name, removed.ConvertAll(pair => $"{pair.Key}={pair.Value}")));
         }
 
-        if (kind != AmqpKind.Users || HasTag(change.After, AdministratorTag))
-            return null;
-        if (HasTag(change.After, "admin") && !HasTag(change.Before, "admin"))
-            return $"The tag admin grants nothing. Did you mean {AdministratorTag}?";
-        return HasTag(change.Before, AdministratorTag) && (await ListAsync()).Count(user => HasTag(user, AdministratorTag)) == 1
-            ? $"{change.After["name"]} is the only administrator, and would lose that tag."
-            : null;
-
-        static bool HasTag(Values? user, string tag) =>
-            user?["tags"].Split(',', StringSplitOptions.TrimEntries).Contains(tag, StringComparer.Ordinal) == true;
+        if (IsAdministrator(before) && !IsAdministrator(after) && (await ListAsync()).Count(IsAdministrator) == 1)
+            warnings.Add(new PlanWarning.LastAdministrator(after["name"]));
+        return warnings;
     }
 
-    public Task SetAsync(AmqpChange change)
+    /// <summary>Returns warnings about the messages that a new, changed or deleted policy removes; none for other kinds.</summary>
+    private async Task<List<PlanWarning>> ForecastAsync(Values? before, Values? after)
+    {
+        if (!kind.IsPolicy)
+            return [];
+        var host = (after ?? before)![AmqpKind.HostField];
+        var current = (await ListAsync()).FindAll(policy => policy[AmqpKind.HostField] == host);
+        var planned = current.Where(policy => policy["name"] != before?["name"]).Append(after).OfType<Values>();
+        return [.. PolicyForecast.Of(await _api.QueuesAsync(host), current.ConvertAll(PolicyOf), [.. planned.Select(PolicyOf)])];
+    }
+
+    private PolicyForecast.Policy PolicyOf(Values policy)
+    {
+        return new(
+            policy["name"],
+            BoundedRegex.TryParse(policy["pattern"], out var pattern, out var error) ? pattern : throw Invalid(FieldOf("pattern"), error),
+            policy["apply-to"],
+            long.TryParse(policy["priority"], CultureInfo.InvariantCulture, out var priority)
+                ? priority
+                : throw Invalid(FieldOf("priority"), "Use a whole number."),
+            TableOf(FieldOf("definition"), policy["definition"])
+        );
+
+        AmqpField FieldOf(string name) => kind.Fields.First(field => field.Name == name);
+    }
+
+    private Task<JsonNode?> SetAsync(AmqpChange change)
     {
         var (body, limits) = (new JsonObject(), new JsonObject());
         foreach (var field in kind.Fields)
@@ -125,6 +188,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
             found,
             [
                 .. grants,
+                .. await ForecastAsync(found, after: null),
                 .. routes.Select(route => new PlanWarning.RouteLosesOwner(route)),
                 .. bindings.Select(binding => new PlanWarning.BindingDeleted(binding.Source, binding.Target)).Distinct(),
             ]
@@ -222,4 +286,13 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
 
 /// <summary>The field values of an AMQP resource before and after a planned change.</summary>
 /// <param name="Before">Null for a new resource.</param>
-public sealed record AmqpChange(Values? Before, Values After);
+public sealed record AmqpChange(Values? Before, Values After)
+{
+    /// <summary>The fields that change, except for a password.</summary>
+    public IReadOnlyList<Difference> Changes { get; init; } = [];
+
+    public IReadOnlyList<PlanWarning> Warnings { get; init; } = [];
+
+    /// <summary>The binding that an edit replaces.</summary>
+    internal Values? Replaced { get; init; }
+}

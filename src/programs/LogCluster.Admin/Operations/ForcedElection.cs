@@ -8,14 +8,9 @@ public sealed class ForcedElection(AdminClient admin)
     /// <summary>Finds the partitions that have no leader, but a replica on a broker in service.</summary>
     public async Task<List<TopicPartition>> PlanAsync()
     {
-        var metadata = await admin.Cluster.DescribeAsync(null, withHidden: true);
-        return
-        [
-            .. metadata
-                .Topics.Values.SelectMany(topic => topic.Places)
-                .Where(place => place.Info.Leader == NodeId.None && place.Info.Replicas.Any(metadata.Brokers.ContainsKey))
-                .Select(place => place.Id),
-        ];
+        var leaderless = await new LeaderElection(admin, selected: null, isUnclean: true).PlanAsync();
+        var inService = (await admin.Cluster.DescribeBrokersCachedAsync()).Brokers;
+        return [.. leaderless.Where(place => place.Info.Replicas.Any(inService.ContainsKey)).Select(place => place.Id)];
     }
 
     public async Task ApplyAsync(IReadOnlyList<TopicPartition> partitions)

@@ -9,6 +9,9 @@ namespace LogCluster.Admin.Operations;
 /// </summary>
 public sealed class GroupDeletion(AdminClient admin, string group)
 {
+    /// <summary>Whether to also delete a share group, although it may belong to a queue.</summary>
+    public bool AcceptsQueues { get; init; }
+
     /// <summary>Returns the offsets that the deletion removes.</summary>
     public async Task<List<OffsetMove>> PlanAsync()
     {
@@ -26,7 +29,7 @@ public sealed class GroupDeletion(AdminClient admin, string group)
     private async Task RequireDeletableAsync()
     {
         var description = await admin.Groups.DescribeAsync(group);
-        if (description.IsQueue)
+        if (description.IsQueue && !AcceptsQueues)
             throw new AdminException($"Group {group} belongs to a queue. Delete the queue instead.");
         description.RequireInactive();
     }

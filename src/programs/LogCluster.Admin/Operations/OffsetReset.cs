@@ -68,12 +68,8 @@ public sealed class OffsetReset(AdminClient admin, string group)
     {
         var partitions = await SelectAsync(selected);
         var filter = new RecordFilter { Key = Encoding.UTF8.GetBytes(key) };
-        var metadata = await admin.Cluster.DescribeAsync(partitions.Select(id => id.Topic).Distinct(StringComparer.Ordinal));
-        var usual = new HashSet<TopicPartition>();
-        foreach (var topic in metadata.Topics.Values)
-            usual.UnionWith(await RecordSearch.PartitionsOfAsync(admin, topic, filter.Key));
         var found = new Dictionary<TopicPartition, long>();
-        foreach (var id in partitions.OrderByDescending(usual.Contains).TakeWhile(id => usual.Contains(id) || found.Count == 0))
+        foreach (var id in partitions)
         {
             var search = await RecordSearch.OpenAsync(admin, [id], filter);
             if (await search.FindAsync(onRead, cancellation).FirstOrDefaultAsync(cancellation) is { } record)

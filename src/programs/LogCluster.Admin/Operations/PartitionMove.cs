@@ -8,6 +8,9 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Starts or cancels the reassignment of partitions to a list of brokers. The controller completes the reassignment.</summary>
 public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPartition> partitions)
 {
+    /// <summary>Whether to accept a reassignment that can only complete after a stopped broker has returned.</summary>
+    public bool WaitsForBrokers { get; init; }
+
     /// <summary>Plans a reassignment, and rejects it if it could never complete.</summary>
     /// <param name="brokers">The new replicas, preferred leader first; empty to retain the current replicas.</param>
     public async Task<PartitionMovePlan> PlanAsync(IReadOnlyList<int> brokers)
@@ -21,7 +24,7 @@ public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPa
             .Partitions.IntersectBy(partitions, one => one.Id)
             .Select(one => new ReplicaMove(one, brokers.Count > 0 ? brokers : one.Replicas))
             .ToList();
-        if (moves.Find(move => !move.Partition.HasLeader) is { } offline)
+        if (!WaitsForBrokers && moves.Find(move => !move.Partition.HasLeader) is { } offline)
             throw new AdminException(
                 $"{offline.Partition.Id} has no leader from which a new replica could copy. Start one of its brokers."
             );
@@ -30,10 +33,13 @@ public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPa
             warnings.Add(new PlanWarning.ReplicasCopied(moves.Sum(move => move.Bytes)));
         if (moves.Exists(move => move.Target.Count < move.Partition.Replicas.Count))
             warnings.Add(new PlanWarning.FewerReplicas(brokers.Count));
-        return new(moves.RequireTargetsInService(layout), warnings);
+        return new(WaitsForBrokers ? moves : moves.RequireTargetsInService(layout), warnings);
     }
 
-    public Task ApplyAsync(PartitionMovePlan plan) =>
+    public async Task ApplyAsync(PartitionMovePlan plan) => RequireNone(await TryApplyAsync(plan));
+
+    /// <summary>Starts the reassignments, and returns the rejected partitions with the reasons.</summary>
+    public Task<Dictionary<TopicPartition, string>> TryApplyAsync(PartitionMovePlan plan) =>
         ReassignAsync(plan.Moves.Select(move => (move.Partition.Id, (IReadOnlyList<int>?)move.Target)));
 
     public async Task<List<MoveUnderWay>> PlanCancelAsync() =>
@@ -43,16 +49,25 @@ public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPa
     {
         if (moves.Count == 0)
             throw new AdminException("None of these partitions is being reassigned.");
-        await ReassignAsync(moves.Select(move => (move.Partition, (IReadOnlyList<int>?)null)));
-        await new MoveThrottle(admin, bytesPerSecond: null).OnCancelledAsync(moves);
+        RequireNone(await TryCancelAsync(moves));
     }
 
-    private async Task ReassignAsync(IEnumerable<(TopicPartition, IReadOnlyList<int>?)> targets)
+    /// <summary>Cancels the reassignments, and returns the rejected partitions with the reasons.</summary>
+    public async Task<Dictionary<TopicPartition, string>> TryCancelAsync(List<MoveUnderWay> moves)
     {
-        var refused = await admin.Reassignments.ReassignAsync(targets);
-        if (refused.Count > 0)
-            throw new AdminException($"{Excerpt.OfNames([.. refused.Select(one => $"{one.Key}: {one.Value.Reason}")])}.");
+        var rejected = await ReassignAsync(moves.Select(move => (move.Partition, (IReadOnlyList<int>?)null)));
+        await new MoveThrottle(admin, bytesPerSecond: null).OnCancelledAsync(moves.Where(move => !rejected.ContainsKey(move.Partition)));
+        return rejected;
     }
+
+    private static void RequireNone(Dictionary<TopicPartition, string> rejected)
+    {
+        if (rejected.Count > 0)
+            throw new AdminException($"{Excerpt.OfNames([.. rejected.Select(one => $"{one.Key}: {one.Value}")])}.");
+    }
+
+    private async Task<Dictionary<TopicPartition, string>> ReassignAsync(IEnumerable<(TopicPartition, IReadOnlyList<int>?)> targets) =>
+        (await admin.Reassignments.ReassignAsync(targets)).ToDictionary(one => one.Key, one => one.Value.Reason);
 }
 
 /// <summary>The replicas of some partitions before and after a move.</summary>

@@ -8,6 +8,9 @@ namespace LogCluster.Admin.Operations;
 /// <summary>A warning to show before a plan is applied. <c>WarningText</c> provides the message for each kind. Immutable.</summary>
 public abstract record PlanWarning
 {
+    /// <summary>Whether a change of settings deletes data immediately, or may do so. Such a change requires a confirmation.</summary>
+    public bool DeletesData => this is SettingDeletes { Count: not 0 } or PolicyRemoves;
+
     /// <summary>The group has active members, so applying the plan fails. This is the only warning that blocks a plan.</summary>
     public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
 
@@ -88,9 +91,30 @@ public abstract record PlanWarning
     /// <summary>A RocketMQ exchange is deleted with its topic, including its pending messages.</summary>
     public sealed record ExchangeDeleted(string Exchange) : PlanWarning;
 
-    /// <summary>The new value of a setting may delete records.</summary>
-    /// <param name="ExpiringCount">The number of records that a new retention time has passed already; null for other settings.</param>
-    public sealed record SettingDeletes(string Key, long? ExpiringCount) : PlanWarning;
+    /// <summary>A stricter limit may delete records.</summary>
+    /// <param name="Count">The number of records that are already beyond the limit; null if it is unknown.</param>
+    public sealed record SettingDeletes(string Key, long? Count) : PlanWarning
+    {
+        public const string PolicyKey = "cleanup.policy";
+        public const string TimeKey = "retention.ms";
+        public const string SizeKey = "retention.bytes";
+    }
+
+    public sealed record RetentionResumed : PlanWarning;
+
+    /// <summary>A limit of an AMQP policy removes messages from queues.</summary>
+    /// <param name="CountMax">Null if a queue reports no figures.</param>
+    public sealed record PolicyRemoves(string Key, long? CountMax, IReadOnlyList<string> Queues) : PlanWarning;
+
+    /// <summary>A new definition or argument table lacks entries of the current one.</summary>
+    public sealed record TableReplaced(string Field, IReadOnlyList<string> Removed) : PlanWarning;
+
+    public sealed record LastAdministrator(string User) : PlanWarning;
+
+    public sealed record SchemasRejected : PlanWarning;
+
+    /// <summary>A controller that is removed from the quorum still fetches from it.</summary>
+    public sealed record VoterRunning(int Node) : PlanWarning;
 
     public sealed record MessagesCancelled(string Id) : PlanWarning;
 
@@ -109,6 +133,9 @@ public abstract record PlanWarning
     public sealed record MessageSkipped : PlanWarning;
 
     public sealed record RedrivenLettersEnded : PlanWarning;
+
+    /// <summary>A move discards the dead letters that a redrive has already sent back, because it would duplicate them.</summary>
+    public sealed record RedrivenLettersOmitted(long Count) : PlanWarning;
 
     /// <summary>The operation purges the ready messages of a queue.</summary>
     /// <param name="KeptCount">The unacknowledged messages, which stay with their consumers.</param>

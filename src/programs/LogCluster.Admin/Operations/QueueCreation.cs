@@ -39,6 +39,7 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
     {
         if (queue.Name.Length == 0)
             throw new AdminException("A queue name is required.", AdminFault.InvalidInput);
+        NewNames.RequireTrimmed("queue", queue.Name);
         var wantsAmqp = queue.Vhost is { Length: > 0 } || queue.Bindings.Length > 0;
         if (queue.Topic is not null && wantsAmqp)
             throw new AdminException("A share group on a topic has no virtual host and no bindings.", AdminFault.InvalidInput);

@@ -46,13 +46,16 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         if (queue.Topics.Contains(topic, StringComparer.Ordinal))
             throw new AdminException($"The queue {queue.Name} reads the topic {topic} itself, so it would get the messages again.");
         var messages = await FindExactAsync();
+        var redriven = await new RedrivenLetters(admin, queue).FindAsync(CancellationToken.None);
         if (target.Limit != default)
-            _ = await ReadFittingAsync(messages, target).LongCountAsync();
+            _ = await ReadFittingAsync(messages, redriven, target).LongCountAsync();
+        if (redriven.Count > 0)
+            warnings.Add(new PlanWarning.RedrivenLettersOmitted(redriven.Count));
         if (unacknowledged > 0)
             warnings.Add(new PlanWarning.UnacknowledgedMoved(unacknowledged));
         if (!target.IsDeclared)
             warnings.Add(new PlanWarning.RecordsRepeated(topic));
-        return new(ready + unacknowledged, pauses, warnings) { TopicIds = ids };
+        return new(Math.Max(0, ready + unacknowledged - redriven.Count), pauses, warnings) { TopicIds = ids };
     }
 
     /// <summary>
@@ -106,7 +109,11 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     /// <summary>
     /// Reads the messages to move, and throws at the first that does not fit. The target would otherwise drop messages or exceed its limit.
     /// </summary>
-    private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(OpenMessages messages, QueueInfo into)
+    private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(
+        OpenMessages messages,
+        HashSet<(TopicPartition, long)> redriven,
+        QueueInfo into
+    )
     {
         var (count, bytes) = (into.Figures.Ready ?? 0, 0L);
         if (into.Limit.Bytes is not null)
@@ -115,7 +122,9 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
                 bytes += record.Value?.Length ?? 0;
         }
 
-        await foreach (var record in messages.ReadAsync(CancellationToken.None))
+        await foreach (
+            var record in messages.ReadAsync(CancellationToken.None).Where(one => !redriven.Contains((one.Partition, one.Offset)))
+        )
         {
             (count, bytes) = (count + 1, bytes + (record.Value?.Length ?? 0));
             if (count > into.Limit.Count || bytes > into.Limit.Bytes)
@@ -136,7 +145,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
             await admin.Cluster.RequireTopicAsync(into.RequireTopic()),
             new() { Codec = CompressionCodec.Gzip }
         );
-        await foreach (var record in ReadFittingAsync(messages, into))
+        var redriven = await new RedrivenLetters(admin, queue).FindAsync(cancellation);
+        await foreach (var record in ReadFittingAsync(messages, redriven, into))
         {
             await producer.AppendAsync(
                 partition: null,

@@ -17,21 +17,17 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
 {
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
     {
-        var query = await QueryAsync();
-        using var redrive = new Redrive(admin, query, target: null);
+        using var redrive = await OpenAsync();
         try
         {
             var plan = await redrive.PlanAsync(cancellation);
             if (plan.Open.Count == 0)
-                await RejectSourceQueueAsync();
-            var ofQueues = (await new ManagementClient(admin.Cluster).StorageAsync()).Where(one => one.Topic == one.Group);
-            // The own topic of a declared queue has no other readers.
-            var warnings = plan.Warnings.Except(ofQueues.Select(one => new PlanWarning.RecordsRepeated(one.Topic)));
-            return plan with { Warnings = EndsLetters(query) ? [.. warnings, new PlanWarning.RedrivenLettersEnded()] : [.. warnings] };
+                await RejectSourceQueueAsync(cancellation);
+            return plan;
         }
         catch (AdminException e) when (e.Fault == AdminFault.OriginUnknown)
         {
-            await RejectSourceQueueAsync();
+            await RejectSourceQueueAsync(cancellation);
             throw new AdminException(
                 $"Not all messages of {queue.Name} are dead letters that name their origin. "
                     + "Redrive the queue that holds the dead letters, select one origin, or move the messages.",
@@ -43,25 +39,49 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
     /// <summary>Runs the redrive, and returns the number of dead letters sent.</summary>
     public async Task<long> ApplyAsync(RedrivePlan plan, CancellationToken cancellation)
     {
+        using var redrive = await OpenAsync();
+        return await redrive.ApplyAsync(plan, _ => { }, cancellation);
+    }
+
+    private async Task<Redrive> OpenAsync()
+    {
         var query = await QueryAsync();
-        using var redrive = new Redrive(admin, query, target: null);
-        var count = await redrive.ApplyAsync(plan, _ => { }, cancellation);
-        if (EndsLetters(query))
-            await EndRedrivenAsync(query, cancellation);
-        return count;
+        return new(admin, query, target: null) { Queue = query.Queue is null ? null : queue };
     }
 
     /// <summary>
     /// Throws if the user named the source queue instead of its dead-letter queue, because the redrive would misleadingly find nothing.
     /// </summary>
-    private async Task RejectSourceQueueAsync()
+    private async Task RejectSourceQueueAsync(CancellationToken cancellation)
     {
-        if (queue.IsDeclared && await new ManagementClient(admin.Cluster).FindQueueAsync(queue.Vhost, $"{queue.Name}.DLQ") is { } own)
-            throw new AdminException($"The dead letters of {queue.Name} are in the queue {own.Name}. Redrive that queue instead.");
+        if (queue.IsDeclared && await FindHoldersAsync(cancellation) is [_, ..] names)
+            throw new AdminException(
+                $"The dead letters of {queue.Name} are in the queue {string.Join(" and the queue ", names)}. Redrive that queue instead."
+            );
     }
 
-    /// <summary>Returns whether to discard the redriven dead letters: they are the queue's own messages, and it has no consumers.</summary>
-    private bool EndsLetters(DeadLetterQuery query) => query.Queue is not null && queue.Figures is { Consumers: 0, Ready: > 0 };
+    /// <summary>Returns the automatic dead-letter queue, and the targets of the dead-letter exchange in which letters wait.</summary>
+    private async Task<List<string>> FindHoldersAsync(CancellationToken cancellation)
+    {
+        var amqp = new ManagementClient(admin.Cluster);
+        List<string> names = await amqp.FindQueueAsync(queue.Vhost, $"{queue.Name}.DLQ") is { } own ? [own.Name] : [];
+        var targets = (await amqp.DeadLetterTopicsAsync()).Select(target => target.Topic).ToHashSet(StringComparer.Ordinal);
+        var others = (await amqp.StorageAsync()).FindAll(other => other.Vhost == queue.Vhost && other.Name != queue.Name);
+        foreach (
+            var other in others.Where(other => targets.Contains(other.Topic)).ExceptBy(names, other => other.Name, StringComparer.Ordinal)
+        )
+        {
+            if (!(await amqp.DeadLetterOriginsAsync(other.Topic)).Contains(queue.RequireGroup(), StringComparer.Ordinal))
+                continue;
+            var counts = await new DeadLetterClient(admin)
+                .CountAsync(new(other.Topic, new(queue.RequireTopic())), cancellation)
+                .IfAllowedAsync();
+            if (counts?.Exists(count => count.Waiting > 0) != false)
+                names.Add(other.Name);
+        }
+
+        return names;
+    }
 
     private async Task<DeadLetterQuery> QueryAsync()
     {
@@ -73,15 +93,5 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         return (await admin.Commits.FetchAsync(group)).ToList() is [var (id, start)]
             ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset)) { Queue = group }
             : throw new AdminException($"The queue {queue.Name} has no dead-letter topic, and does not read exactly one partition.");
-    }
-
-    /// <summary>Discards the dead letters that precede the first one not yet redriven.</summary>
-    private async Task EndRedrivenAsync(DeadLetterQuery query, CancellationToken cancellation)
-    {
-        var ends = new Dictionary<TopicPartition, long>();
-        var letters = new DeadLetterClient(admin).ReadAsync(query with { Filter = new() }, cancellation);
-        await foreach (var (letter, _) in letters.TakeWhile(one => one.IsRedriven))
-            ends[letter.Record.Partition] = letter.Record.Offset + 1;
-        await admin.Commits.EndBelowAsync(queue.RequireGroup(), ends);
     }
 }

@@ -1,7 +1,9 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Consumers;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Queues;
 using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
@@ -41,8 +43,43 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 + $"The first is at offset {offset} of {partition}. {reason}"
             : "";
 
+    /// <summary>The queue that contains the dead letters; null to look for the AMQP queue of the topic.</summary>
+    internal QueueInfo? Queue { get; init; }
+
     /// <summary>Plans the redrive by counting the pending dead letters. Throws if any target is missing, unknown or untrusted.</summary>
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
+    {
+        var plan = await PlanSendingAsync(cancellation);
+        var queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(one => one.Topic == one.Group);
+        var queue = Queue;
+        if (queue is null && queues.Find(one => one.Topic == query.Topic) is { } owner)
+            queue = await new QueueSurvey(admin, cancellation).RequireAsync(owner.Name, owner.Vhost);
+        // The own topic of a declared queue has no other readers.
+        plan = plan with { Warnings = [.. plan.Warnings.Except(queues.Select(one => new PlanWarning.RecordsRepeated(one.Topic)))] };
+        return queue is not null && new RedrivenLetters(admin, queue) is { AreRemovable: true } letters
+            ? plan with
+            {
+                Warnings = [.. plan.Warnings, new PlanWarning.RedrivenLettersEnded()],
+                Removal = letters,
+            }
+            : plan;
+    }
+
+    /// <summary>
+    /// Sends the records, including those that have arrived since the plan, and returns their number. Call it once. After a failure, a new
+    /// redrive goes on where this one stopped.
+    /// </summary>
+    public async Task<long> ApplyAsync(RedrivePlan plan, Action<long> onSent, CancellationToken cancellation)
+    {
+        var count = await SendOpenAsync(plan, onSent, cancellation);
+        if (plan.Removal is { } letters)
+            await letters.RemoveAsync(cancellation);
+        return count;
+    }
+
+    public void Dispose() => _sender.Dispose();
+
+    private async Task<RedrivePlan> PlanSendingAsync(CancellationToken cancellation)
     {
         // Counting reads the whole topic, so a mistyped target is refused first.
         if (target is not null)
@@ -75,11 +112,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         return new(open, warnings);
     }
 
-    /// <summary>
-    /// Sends the records, including those that have arrived since the plan, and returns their number. Call it once. After a failure, a new
-    /// redrive goes on where this one stopped.
-    /// </summary>
-    public async Task<long> ApplyAsync(RedrivePlan plan, Action<long> onSent, CancellationToken cancellation)
+    private async Task<long> SendOpenAsync(RedrivePlan plan, Action<long> onSent, CancellationToken cancellation)
     {
         if (plan.Open.Count == 0)
             return 0;
@@ -106,8 +139,6 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             _goneCount == 0 ? "" : $" For {Plural.Of(_goneCount, "dead letter")} without a copy, the origin no longer has the record.";
         return _goneCount + _refusedCount == 0 ? _sentCount : throw new AdminException($"{Sent}{gone}{Refusals}");
     }
-
-    public void Dispose() => _sender.Dispose();
 
     private async Task RequireTrustAsync(IEnumerable<string?> origins)
     {
@@ -211,4 +242,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
 }
 
 /// <summary>A planned redrive: the pending dead letter counts by origin, group and reason, and any warnings.</summary>
-public sealed record RedrivePlan(IReadOnlyList<DeadLetterCount> Open, IReadOnlyList<PlanWarning> Warnings);
+public sealed record RedrivePlan(IReadOnlyList<DeadLetterCount> Open, IReadOnlyList<PlanWarning> Warnings)
+{
+    /// <summary>The dead letters to remove from their queue afterwards; null if they are in none, or it has consumers.</summary>
+    internal RedrivenLetters? Removal { get; init; }
+}

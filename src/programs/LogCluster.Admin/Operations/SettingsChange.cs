@@ -1,27 +1,22 @@
 using System.Globalization;
 using LogCluster.Admin.Configs;
-using LogCluster.Admin.Search;
 
 namespace LogCluster.Admin.Operations;
 
 /// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of deleted records and refused writes.</summary>
 public sealed class SettingsChange(AdminClient admin, ResourceName resource)
 {
-    private const string RetentionKey = "retention.ms";
-
+    /// <summary>Lets the cluster validate the changes, and predicts their effects.</summary>
     public async Task<SettingsPlan> PlanAsync(IReadOnlyList<ConfigChange> changes)
     {
-        var warnings = new List<PlanWarning>();
-        foreach (var change in changes.Where(CanDelete))
-            warnings.Add(
-                new PlanWarning.SettingDeletes(change.Name, change.Name == RetentionKey ? await CountExpiringAsync(change.Value) : null)
-            );
+        await admin.Configs.ApplyAsync(resource, changes, validateOnly: true);
+        var warnings = await new RetentionForecast(admin).OfSettingsAsync(resource, changes);
         if (await CountUnwritableAsync(changes) is > 0 and var count)
             warnings.Add(new PlanWarning.TooFewInSync(count));
         return new(changes) { Warnings = warnings };
     }
 
-    public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
+    public Task ApplyAsync(SettingsPlan plan) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly: false);
 
     /// <summary>Reads the present values of the keys to change; null for a key without one. It omits keys that may hold secrets.</summary>
     public async Task<Dictionary<string, string?>> ReadShownAsync(IReadOnlyList<ConfigChange> changes)
@@ -40,15 +35,6 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
             .ToDictionary(key => key, key => present.Find(config => config.Name == key)?.Value, StringComparer.Ordinal);
     }
 
-    private bool CanDelete(ConfigChange change) =>
-        resource.IsTopic
-        && change.Name switch
-        {
-            RetentionKey or "retention.bytes" or "cleanup.policy" => change.Value != "-1",
-            "remote.storage.enable" => !(bool.TryParse(change.Value, out var isOn) && isOn),
-            _ => false,
-        };
-
     /// <summary>
     /// Counts the partitions that would reject writes under a new min.insync.replicas. A partition never needs more in-sync replicas than
     /// it has replicas.
@@ -58,21 +44,8 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
         var wanted = changes.FirstOrDefault(change => change.Name == "min.insync.replicas")?.Value;
         if (!resource.IsTopic || !int.TryParse(wanted, CultureInfo.InvariantCulture, out var inSyncMin))
             return 0;
-        var topic = await admin.Cluster.RequireTopicAsync(resource.Name);
-        return topic.Partitions.Count(partition => partition.InSync.Count < Math.Min(inSyncMin, partition.Replicas.Count));
-    }
-
-    /// <summary>Counts the records older than a retention time; null if the value is not a number or a leader does not respond.</summary>
-    private async Task<long?> CountExpiringAsync(string? retention)
-    {
-        if (!long.TryParse(retention, NumberStyles.None, CultureInfo.InvariantCulture, out var retentionMs))
-            return null;
-        var topic = await admin.Cluster.RequireTopicAsync(resource.Name);
-        var kept = await admin.Offsets.FindKnownAsync(topic.Places, Math.Max(0, admin.Cluster.Time.WallClockMs() - retentionMs));
-        var logs = (await TopicSurvey.RunAsync(admin, [topic], withSizes: false))[0];
-        return kept.Count < logs.Partitions.Count || logs.Records is null
-            ? null
-            : logs.Partitions.Sum(log => kept[log.Place.Id].Offset is >= 0 and var first ? first - log.StartOffset : log.Records);
+        var topic = (await admin.Cluster.DescribeAsync([resource.Name])).Topics.GetValueOrDefault(resource.Name);
+        return topic?.Partitions.Count(partition => partition.InSync.Count < Math.Min(inSyncMin, partition.Replicas.Count)) ?? 0;
     }
 }
 

@@ -13,7 +13,7 @@ public sealed class StoreAdoption(AdminClient admin, NodeId broker)
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Returns the broker's store address. Throws <see cref="AdminException"/> if tiered storage is disabled there.</summary>
-    public async Task<string> DescribeStoreAsync() =>
+    public async Task<string> PlanAsync() =>
         bool.TryParse(await ReadAsync("remote.log.storage.system.enable"), out var isEnabled) && isEnabled
             ? await ReadAsync("logcluster.remote.log.storage.url") ?? "rsm.config.storage"
             : throw new AdminException($"Broker {broker} has no object store. Set logcluster.remote.log.storage.url, and restart it.");

@@ -10,19 +10,29 @@ public sealed class UserChange(AdminClient admin, string user)
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
     /// <summary>Throws <see cref="AdminException"/> unless the user can be created, or exists and can get a new password.</summary>
-    public async Task CheckAsync(bool isNew)
+    public async Task<Difference> PlanAsync(bool isNew)
     {
         var exists = (await admin.Users.ListAsync()).Contains(user);
         if (!isNew && !exists)
             throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
         if (!isNew)
-            return;
+            return new($"User {user}", "the old password", "this password");
         if (exists)
             throw new AdminException($"User {user} exists.", AdminFault.UserExists);
         UserClient.RequirePlainName(user);
+        NewNames.RequireTrimmed("user", user);
         // The token of an earlier user of this name would authenticate as the new one.
         if (await admin.Users.OwnsTokensAsync(user))
             throw new AdminException($"The name {user} still owns delegation tokens. Expire them first, or choose another name.");
+        return new($"User {user}", Now: null, "this password");
+    }
+
+    /// <summary>Plans setting only the SCRAM credentials, whether or not the user exists. An unchanged password has no effect.</summary>
+    public ChangePlan PlanCredentials(string password)
+    {
+        UserClient.RequirePlainName(user);
+        NewNames.RequireTrimmed("user", user);
+        return new([new($"User {user}", Now: null, "this password")], () => admin.Users.SetPasswordAsync(user, password));
     }
 
     public Task ApplyAsync(string password) =>

@@ -27,7 +27,7 @@ public sealed class UserDeletion(AdminClient admin)
         if (!IsForced && await admin.Users.FindOwnPrincipalAsync() == Principal.User(user) && !await HasAdministratorAsync(others, hasAcls))
             throw new AdminException(
                 $"{user} cannot delete itself, because no other user with a password may alter the cluster. Create one first.",
-                AdminFault.UserDeletionRisky
+                AdminFault.ForceRequired
             );
         return new(
             user,

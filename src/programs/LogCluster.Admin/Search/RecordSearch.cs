@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using LogCluster.Admin.Amqp;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Registry;
 using LogCluster.Admin.Topics;
@@ -33,14 +32,6 @@ public sealed class RecordSearch
 
     /// <summary>Why the last undecoded value could not be decoded; null without a registry.</summary>
     public string? DecodingFault { get; private set; }
-
-    /// <summary>Returns the partitions to which Java, librdkafka and the topic's own partitioner assign a key.</summary>
-    public static async Task<List<TopicPartition>> PartitionsOfAsync(AdminClient admin, TopicInfo topic, byte[] key)
-    {
-        var (count, settings) = (topic.Partitions.Count, await KeyPlacement.ReadSettingsAsync(admin.Cluster, topic.Name));
-        var partitions = UsualPartitions.Of(key, count).Union([UsualPartitions.Of(key, count, settings.Partitioner)]);
-        return [.. partitions.Order().Select(partition => new TopicPartition(topic.Name, partition))];
-    }
 
     /// <summary>Opens a search, which includes open and aborted transactions. Null positions mean the start and the end.</summary>
     public static async Task<RecordSearch> OpenAsync(

@@ -124,7 +124,7 @@ public sealed class AclClient(Cluster cluster)
             throw new AdminException(
                 $"{change} would leave a resource without ACLs ('{sole}'), and the broker does not reveal {Setting}. If that "
                     + "setting is true, the resource would be open to everyone.",
-                AdminFault.UserDeletionRisky
+                AdminFault.ForceRequired
             );
     }
 

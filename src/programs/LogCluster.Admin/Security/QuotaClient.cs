@@ -20,7 +20,7 @@ public sealed class QuotaClient(Cluster cluster)
     }
 
     /// <summary>Changes an entity's quotas atomically. A null rate removes the quota.</summary>
-    public async Task ChangeAsync(QuotaEntity entity, IReadOnlyList<(string Key, double? Rate)> changes)
+    public async Task ChangeAsync(QuotaEntity entity, IReadOnlyList<(string Key, double? Rate)> changes, bool validateOnly = false)
     {
         if (changes.Any(change => change.Rate is not null))
             UserClient.RequirePlainName(entity.User);
@@ -36,7 +36,9 @@ public sealed class QuotaClient(Cluster cluster)
                     Remove = rate is null,
                 }
             );
-        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(new AlterClientQuotasRequest { Entries = [entry] });
+        using var response = await (await cluster.Quorum.ConnectAsync()).SendAsync(
+            new AlterClientQuotasRequest { Entries = [entry], ValidateOnly = validateOnly }
+        );
         foreach (var result in response.Body.Entries)
             result.ErrorCode.ThrowIfError($"The quotas of {entity}", result.ErrorMessage);
     }

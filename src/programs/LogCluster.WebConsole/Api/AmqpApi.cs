@@ -1,5 +1,4 @@
 using LogCluster.Admin.Amqp;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
 
@@ -12,10 +11,9 @@ internal static class AmqpApi
     {
         api.MapGet("/amqp", KindsAsync).WithSummary("The kinds of AMQP resources, with their fields. Empty if AMQP is not enabled.");
         api.MapGet("/amqp/{kind}", ListAsync).WithSummary("The resources of one kind, as values by field name.");
+        api.MapPost("/amqp/{kind}/preview", PlanSetAsync).AsPreview("Validates and previews a new or updated resource.");
         api.MapPost("/amqp/{kind}", SetAsync).WithSummary("Creates or updates a resource.");
-        api.MapPost("/amqp/{kind}/deletion-preview", PlanDeletionAsync)
-            .WithMetadata(Exemption.ChangesNothing)
-            .WithSummary("Previews the deletion of a resource.");
+        api.MapPost("/amqp/{kind}/deletion-preview", PlanDeletionAsync).AsPreview("Previews the deletion of a resource.");
         api.MapPost("/amqp/{kind}/deletions", DeleteAsync).WithSummary("Deletes a resource.");
     }
 
@@ -28,17 +26,18 @@ internal static class AmqpApi
     private static Task<View<Dictionary<string, string>[]>> ListAsync(Session session, string kind) =>
         session.ViewAsync($"amqp {kind}", async admin => (await new AmqpResources(admin.Cluster, Find(kind)).ListAsync()).ToArray());
 
+    private static Task<Preview> PlanSetAsync(Session session, string kind, AmqpEdit body) =>
+        session.CallAsync(async admin =>
+        {
+            var change = await new AmqpResources(admin.Cluster, Find(kind)).PlanEditAsync(body.Values, body.Former);
+            return Preview.Of(change.Warnings) with { Changes = change.Changes.Count > 0 ? [.. change.Changes] : null };
+        });
+
     private static Task<Outcome> SetAsync(Session session, string kind, AmqpEdit body) =>
         session.ChangeAsync(async admin =>
         {
             var resources = new AmqpResources(admin.Cluster, Find(kind));
-            var change = await resources.PlanSetAsync(body.Values);
-            if (change.Before is not null && body.Former is null)
-                throw new AdminException($"This {Find(kind).Singular} already exists. Edit it instead.");
-            await resources.SetAsync(change);
-            // A binding consists only of keys, so editing replaces it. The new one comes first, so that no message is missed.
-            if (Find(kind) == AmqpKind.Bindings && body.Former is not null && change.After.Except(body.Former).Any())
-                await resources.DeleteAsync((await resources.PlanDeletionAsync(body.Former)).Resource);
+            await resources.ApplyAsync(await resources.PlanEditAsync(body.Values, body.Former));
             return $"Saved the {Find(kind).Singular}.";
         });
 

@@ -40,11 +40,7 @@ internal static class BrokerApi
                 replicas.Count,
                 replicas.Count(row => row.IsLeader),
                 replicas.Count(row => !row.IsInSync),
-                [
-                    .. replicas
-                        .Where(row => $"{row.Topic}-{row.Partition}".Contains(search, StringComparison.OrdinalIgnoreCase))
-                        .Take(ReplicasMax),
-                ]
+                [.. replicas.Where(row => Input.Matches($"{row.Topic}-{row.Partition}", search)).Take(ReplicasMax)]
             );
         });
 

@@ -19,6 +19,7 @@ internal static class ConsoleApi
         ClusterApi.Map(api);
         BackupApi.Map(api);
         RestoreApi.Map(api);
+        StandbyApi.Map(api);
         BrokerApi.Map(api);
         PartitionApi.Map(api);
         TopicListApi.Map(api);
@@ -35,6 +36,10 @@ internal static class ConsoleApi
         AccessApi.Map(api);
         AmqpApi.Map(api);
     }
+
+    /// <summary>Marks a POST request as a preview, which a read-only console allows.</summary>
+    public static RouteHandlerBuilder AsPreview(this RouteHandlerBuilder route, string summary) =>
+        route.WithMetadata(Exemption.ChangesNothing).WithSummary(summary);
 }
 
 /// <summary>Marks a call to which one of the checks before all handlers does not apply.</summary>
@@ -92,6 +97,7 @@ internal enum Exemption
 [JsonSerializable(typeof(View<GroupRow[]>))]
 [JsonSerializable(typeof(View<NodeList>))]
 [JsonSerializable(typeof(View<BackupView>))]
+[JsonSerializable(typeof(View<StandbyView>))]
 [JsonSerializable(typeof(View<QuotaRow[]>))]
 [JsonSerializable(typeof(View<RecordList>))]
 [JsonSerializable(typeof(View<TopicDetails>))]

@@ -153,8 +153,8 @@ internal static class GroupApi
         {
             var skip = new MessageSkip(admin, name, new(topic, partition), deadLetters, discard);
             var plan = await skip.PlanAsync(offset, aborted);
-            await plan.ApplyAsync();
             var staysHeld = await admin.Notes.FetchAsync(name) is { IsHeld: true };
+            await plan.ApplyAsync();
             var queue = await FindQueueAsync(admin, name);
             return $"Skipped offset {offset} of {queue ?? $"{topic}-{partition}"}."
                 + (staysHeld ? $" {queue ?? name} stays paused until you resume it." : "");

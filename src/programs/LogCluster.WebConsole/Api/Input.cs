@@ -21,6 +21,12 @@ internal static class Input
         return partition is { } only ? [info.RequirePartition(only)] : info.Ids;
     }
 
+    /// <summary>Returns whether a text contains every word of a search, in any order and case, as in the lists that pages filter.</summary>
+    public static bool Matches(string text, string search) =>
+        Array.TrueForAll(search.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries), word =>
+            text.Contains(word, StringComparison.OrdinalIgnoreCase)
+        );
+
     /// <summary>Returns one page of a list, counted from 0. A number out of range selects the nearest page.</summary>
     public static IEnumerable<T> Page<T>(List<T> rows, int page) =>
         rows.Skip(Math.Clamp(page, 0, Math.Max(0, rows.Count - 1) / PageRows) * PageRows).Take(PageRows);

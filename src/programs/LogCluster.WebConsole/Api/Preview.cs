@@ -24,6 +24,10 @@ public sealed record Preview(
     string? BackupId = null
 )
 {
+    internal static Preview Of(ChangePlan plan) => Of(plan.Warnings) with { Changes = [.. plan.Changes] };
+
+    internal static Preview OfChanges(params Difference[] changes) => new([], IsReady: changes.Length > 0, [], Changes: changes);
+
     internal static Preview Of(IReadOnlyList<PlanWarning> warnings, params IEnumerable<OffsetMove> moves) =>
         new(
             [.. warnings.Select(WarningText.Of)],
@@ -68,6 +72,3 @@ public sealed record Move(string Topic, int Partition, long? From, long? To, int
 {
     internal static Move Of(OffsetMove move) => new(move.Partition.Topic, move.Partition.Partition, move.From, move.To);
 }
-
-/// <summary>Something before and after a change, in words.</summary>
-public sealed record Difference(string Subject, string? Now, string? After);

@@ -20,6 +20,7 @@ internal static class QueueApi
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/queues", ListAsync).WithSummary("All AMQP queues and all share groups, with their status.");
+        api.MapPost("/queues/preview", PlanCreationAsync).AsPreview("Validates and previews a new queue.");
         api.MapPost("/queues", CreateAsync).WithSummary("Creates an AMQP queue, or a share group.");
         api.MapGet("/queue-summary", SummarizeAsync).WithSummary("The totals of queued messages, consumers and AMQP connections.");
         api.MapGet("/queue-names", NamesAsync).WithSummary("The topic and the group of each durable AMQP queue.");
@@ -97,17 +98,32 @@ internal static class QueueApi
     private static Task<View<AmqpQueueStorage[]>> NamesAsync(Session session) =>
         session.ViewAsync("queue names", async admin => (await new ManagementClient(admin.Cluster).StorageAsync()).ToArray());
 
+    private static QueueCreation CreationOf(AdminClient admin, NewQueue queue)
+    {
+        if (Array.Exists(queue.Bindings, binding => binding is null))
+            throw Input.BadRequest("A binding cannot be null.");
+        var settings = queue.Settings.ToDictionary(
+            one => one.Key,
+            one => Units.ParseSetting(one.Key, one.Value ?? ""),
+            StringComparer.Ordinal
+        );
+        return new(admin, queue with { Settings = settings });
+    }
+
+    private static Task<Preview> PlanCreationAsync(Session session, NewQueue body) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await CreationOf(admin, body).PlanAsync();
+            var kind = plan.Topic is null
+                ? $"an empty, durable queue in the virtual host {plan.Vhost}"
+                : $"a share group on the {(plan.CreatesTopic ? "new " : "")}topic {plan.Topic}";
+            return Preview.OfChanges(new Difference($"Queue {body.Name}", Now: null, kind));
+        });
+
     private static Task<Outcome> CreateAsync(Session session, NewQueue body) =>
         session.ChangeAsync(async admin =>
         {
-            if (Array.Exists(body.Bindings, binding => binding is null))
-                throw Input.BadRequest("A binding cannot be null.");
-            var settings = body.Settings.ToDictionary(
-                one => one.Key,
-                one => Units.ParseSetting(one.Key, one.Value ?? ""),
-                StringComparer.Ordinal
-            );
-            var creation = new QueueCreation(admin, body with { Settings = settings });
+            var creation = CreationOf(admin, body);
             await creation.ApplyAsync(await creation.PlanAsync());
             return $"Created {body.Name}.";
         });

@@ -1,5 +1,6 @@
 using LogCluster.Admin.Backups;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Topics;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
@@ -14,6 +15,7 @@ internal static class RestoreApi
     {
         api.MapGet("/restore", PlanAsync).WithSummary("Previews the restore of a topic, optionally at a time or under a new name.");
         api.MapPost("/restore", RestoreAsync).WithSummary("Restores a topic from the previewed restore point, and waits for the result.");
+        api.MapGet("/restore/resumption", PlanResumptionAsync).WithSummary("Previews the records that resuming retention deletes.");
         api.MapPost("/restore/resumption", ResumeAsync).WithSummary("Resumes retention, compaction and TTLs for a restored topic.");
     }
 
@@ -75,12 +77,9 @@ internal static class RestoreApi
                 : throw new AdminException($"Topic {name} exists, so nothing was restored. Choose a new name.");
         });
 
+    private static Task<Preview> PlanResumptionAsync(Session session, string topic) =>
+        session.CallAsync(async admin => Preview.Of(await new RetentionResumption(admin, topic).PlanAsync()));
+
     private static Task<Outcome> ResumeAsync(Session session, string topic) =>
-        session.ChangeAsync(async admin =>
-        {
-            if (!(await admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!.Unreleased.Contains(topic))
-                throw new AdminException($"Retention is not paused for {topic}.");
-            await admin.Backups.CallAsync(RpcCalls.ResumeRestoredTopics, new() { Topics = [topic] });
-            return $"Resumed retention for {topic}.";
-        });
+        session.ApplyAsync(admin => new RetentionResumption(admin, topic).PlanAsync(), $"Resumed retention for {topic}.");
 }

@@ -1,4 +1,5 @@
 using LogCluster.Admin;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Registry;
 using LogCluster.SchemaFormats;
 using LogCluster.WebConsole.Sessions;
@@ -13,9 +14,7 @@ internal static class SchemaApi
         api.MapGet("/schemas", ListAsync)
             .WithSummary("Lists 50 subjects a page, from page 0, with their latest versions. Sorts by name or -name.");
         api.MapGet("/schema", ReadAsync).WithSummary("A version of a subject, how it differs from the one before, and its topics.");
-        api.MapPost("/schema/preview", PlanAsync)
-            .WithMetadata(Exemption.ChangesNothing)
-            .WithSummary("Checks the syntax and compatibility of a schema.");
+        api.MapPost("/schema/preview", PlanAsync).AsPreview("Checks the syntax and compatibility of a schema.");
         api.MapPost("/schema", RegisterAsync).WithSummary("Registers a schema under a subject, unless it is already registered.");
     }
 
@@ -26,9 +25,7 @@ internal static class SchemaApi
                 throw Input.BadRequest($"Subjects cannot be sorted by {sort}.");
             try
             {
-                var names = (await admin.Registry.SubjectsAsync()).FindAll(name =>
-                    name.Contains(search, StringComparison.OrdinalIgnoreCase)
-                );
+                var names = (await admin.Registry.SubjectsAsync()).FindAll(name => Input.Matches(name, search));
                 if (sort == "-name")
                     names.Reverse();
                 List<SubjectRow> rows = [];
@@ -67,21 +64,14 @@ internal static class SchemaApi
     private static Task<Preview> PlanAsync(Session session, string name, NewSchema body) =>
         session.CallAsync(async admin =>
         {
-            var conflicts = await admin.Registry.CheckAsync(name, body.ToSource());
-            var current = await admin.Registry.FindAsync(name) is { } latest ? $"version {latest.Version}" : null;
-            var after = current is null ? "a new subject" : "a new version, unless this schema is already registered";
-            return new Preview(
-                [.. conflicts],
-                IsReady: conflicts is [],
-                Moves: [],
-                Changes: conflicts is [] ? [new(name, current, after)] : null
-            );
+            var (conflicts, change) = await new SchemaChange(admin).PlanRegistrationAsync(name, body.ToSource());
+            return new Preview([.. conflicts], IsReady: change is not null, Moves: [], Changes: change is null ? null : [change]);
         });
 
     private static Task<Outcome> RegisterAsync(Session session, string name, NewSchema body) =>
         session.ChangeAsync(async admin =>
         {
-            var registered = await admin.Registry.RegisterAsync(name, body.ToSource());
+            var registered = await new SchemaChange(admin).RegisterAsync(name, body.ToSource());
             return $"The schema is version {registered.Version} of {name}, with id {registered.Id}.";
         });
 

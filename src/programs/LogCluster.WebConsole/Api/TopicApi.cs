@@ -1,3 +1,4 @@
+using LogCluster.Admin;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Search;
 using LogCluster.WebConsole.Sessions;
@@ -12,6 +13,7 @@ internal static class TopicApi
 
     public static void Map(RouteGroupBuilder api)
     {
+        api.MapPost("/topic-preview", PlanCreationAsync).AsPreview("Validates and previews a new topic.");
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
         api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records per second in the last minutes, by their timestamps.");
@@ -25,15 +27,27 @@ internal static class TopicApi
         api.MapDelete("/topics/{topic}", DeleteAsync).WithSummary("Deletes a topic with its records. Requires its id.");
     }
 
+    private static TopicCreation CreationOf(AdminClient admin, NewTopic topic)
+    {
+        var config = (topic.Config ?? [with(StringComparer.Ordinal)]).Select(one =>
+            KeyValuePair.Create(one.Key, Units.ParseSetting(one.Key, one.Value ?? ""))
+        );
+        return new(admin, [topic.Name], new(topic.Partitions, topic.Replicas, config));
+    }
+
+    private static Task<Preview> PlanCreationAsync(Session session, NewTopic body) =>
+        session.CallAsync(async admin =>
+        {
+            var topic = (await CreationOf(admin, body).PlanAsync())[0];
+            topic.RequireSuccess();
+            var layout = $"{Plural.Of(topic.Partitions, "partition")}, replication factor {topic.Replicas}";
+            return Preview.OfChanges(new Difference($"Topic {topic.Name}", Now: null, layout));
+        });
+
     private static Task<Outcome> CreateAsync(Session session, NewTopic body) =>
         session.ChangeAsync(async admin =>
         {
-            var config = body.Config?.ToDictionary(
-                one => one.Key,
-                one => Units.ParseSetting(one.Key, one.Value ?? ""),
-                StringComparer.Ordinal
-            );
-            await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, config ?? [with(StringComparer.Ordinal)]);
+            (await CreationOf(admin, body).ApplyAsync())[0].RequireSuccess();
             return $"Created {body.Name}.";
         });
 
@@ -76,18 +90,13 @@ internal static class TopicApi
         });
 
     private static Task<Preview> PlanPartitionsAsync(Session session, string topic, int count) =>
-        session.CallAsync(async admin =>
-        {
-            var current = (await admin.Cluster.RequireTopicAsync(topic)).Partitions.Count;
-            await admin.Topics.AddPartitionsAsync(topic, count, assignment: null, validateOnly: true);
-            return Preview.Of([new PlanWarning.PartitionsAdded()]) with { Changes = [new("Partitions", $"{current}", $"{count}")] };
-        });
+        session.CallAsync(async admin => Preview.Of(await new PartitionAddition(admin, topic).PlanAsync(count)));
 
     private static Task<Outcome> AddPartitionsAsync(Session session, string topic, string id, int count) =>
         session.ChangeAsync(async admin =>
         {
             await admin.Cluster.RequireTopicAsync(topic, id);
-            await admin.Topics.AddPartitionsAsync(topic, count, assignment: null, validateOnly: false);
+            await (await new PartitionAddition(admin, topic).PlanAsync(count)).ApplyAsync();
             return $"{topic} now has {count} partitions.";
         });
 

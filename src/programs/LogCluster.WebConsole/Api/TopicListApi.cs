@@ -27,7 +27,7 @@ internal static class TopicListApi
     {
         var view = await session.ViewAsync<Reading>("topics", ReadAsync);
         var rows = view
-            .Data.Rows.Where(row => (withInternal || !row.IsInternal) && row.Name.Contains(search, StringComparison.OrdinalIgnoreCase))
+            .Data.Rows.Where(row => (withInternal || !row.IsInternal) && Input.Matches(row.Name, search))
             .OrderBy(KeyOf(sort.TrimStart('-')))
             .ToList();
         if (sort.StartsWith('-'))

@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Security;
 
 namespace LogCluster.WebConsole.Sessions;
@@ -97,6 +98,14 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
                 _views.Clear();
         }
     }
+
+    /// <summary>Plans a change again, applies the plan, and returns <paramref name="outcome"/>.</summary>
+    public Task<Outcome> ApplyAsync(Func<AdminClient, Task<ChangePlan>> plan, string outcome) =>
+        ChangeAsync(async admin =>
+        {
+            await (await plan(admin)).ApplyAsync();
+            return outcome;
+        });
 
     /// <summary>Returns a view from the session's cache, or loads it if it is missing or stale.</summary>
     /// <param name="read">Loads the view. It receives the previous result, if recent, for calculating rates.</param>

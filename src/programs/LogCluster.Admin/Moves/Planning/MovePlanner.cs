@@ -115,10 +115,10 @@ public static class MovePlanner
         var best = Exchangeable(placement, full, empty)
             .SelectMany(large =>
                 NearestTo(smaller, large.Bytes - (gap / 2))
-                    .Select(small => (Large: large, Small: small, Difference: large.Bytes - small.Bytes))
+                    .Select(small => (Large: large, Small: small, Imbalance: large.Bytes - small.Bytes))
             )
-            .Where(pair => pair.Difference >= gap / 20 && pair.Difference <= gap * 3 / 4)
-            .OrderBy(pair => Math.Abs(pair.Difference - (gap / 2)))
+            .Where(pair => pair.Imbalance >= gap / 20 && pair.Imbalance <= gap * 3 / 4)
+            .OrderBy(pair => Math.Abs(pair.Imbalance - (gap / 2)))
             .Take(1)
             .ToList();
         foreach (var (large, small, _) in best)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text;
+using LogCluster.Admin.Connections;
 using LogCluster.Cli.Output;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
@@ -14,6 +15,8 @@ namespace LogCluster.Cli.Commands.Common;
 /// <param name="ClientFile">The path of a Kafka <c>--command-config</c> properties file; null if there is none.</param>
 internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, string? ClientFile = null)
 {
+    private static readonly TimeSpan ProbeTimeMax = TimeSpan.FromSeconds(10);
+
     /// <summary>The URL of an external schema registry; null or empty to use the cluster's registry.</summary>
     public string? RegistryUrl { get; private init; }
 
@@ -45,9 +48,28 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
             Login = common.Login.Read(parsed, mayPrompt),
             RegistryUrl = parsed.GetValue(common.Registry) ?? Environment.GetEnvironmentVariable(HttpRegistry.Variable),
         };
-        // --bootstrap overrides the file's addresses, as in Kafka's tools. So does a context that was saved with this file.
+        // A context that was saved with this file overrides its addresses. RequireOneClusterAsync checks --bootstrap.
         var isOverridden = named is { Origin: null } || file == named?.ClientFile;
         return isOverridden ? target : target.WithAddressesOfClientFile();
+    }
+
+    /// <summary>
+    /// Rejects a <c>--bootstrap</c> that contradicts the client file. Different addresses are accepted if both lead to the same cluster.
+    /// </summary>
+    public async Task RequireOneClusterAsync(TimeSpan timeout)
+    {
+        if (AddressesOfClientFile() is not { } others || Addresses.Intersect(others).Any())
+            return;
+        // If --bootstrap does not respond, the command itself explains why.
+        if (await TryReadClusterIdAsync(this, timeout) is not { } ownId)
+            return;
+        var id = await TryReadClusterIdAsync(this with { Addresses = others }, timeout < ProbeTimeMax ? timeout : ProbeTimeMax);
+        if (id == ownId)
+            return;
+        throw new WrongCommandLineException(
+            $"--bootstrap selects {string.Join(',', Addresses)}, but {ClientFile} has bootstrap.servers={string.Join(',', others)}, which "
+                + $"{(id is null ? "does not respond, and may be" : "is")} another cluster. Remove one of these addresses."
+        );
     }
 
     public ClientSecurity ReadSecurity() =>
@@ -74,15 +96,33 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     /// <summary>Replaces the default address with the client file's, and rejects a file that contradicts <see cref="Origin"/>.</summary>
     private ClusterTarget WithAddressesOfClientFile()
     {
-        if (ClientProperty("bootstrap.servers") is not { Length: > 0 } servers)
+        if (AddressesOfClientFile() is not { } addresses)
             return this;
-        var addresses = Bootstrap.Parse(servers, $"bootstrap.servers in {ClientFile}", isCommandLine: true);
         return Origin is null ? this with { Addresses = addresses }
             : Addresses.Intersect(addresses).Any() ? this
             : throw new WrongCommandLineException(
-                $"{Origin} selects {string.Join(',', Addresses)}, but {ClientFile} has bootstrap.servers={servers}. "
-                    + "Select the cluster with --bootstrap, or remove one of these addresses."
+                $"{Origin} selects {string.Join(',', Addresses)}, but {ClientFile} has bootstrap.servers={string.Join(',', addresses)}. "
+                    + "Select the file's cluster with --bootstrap, or remove one of these addresses."
             );
+    }
+
+    private List<PeerAddress>? AddressesOfClientFile() =>
+        ClientProperty("bootstrap.servers") is { Length: > 0 } servers
+            ? Bootstrap.Parse(servers, $"bootstrap.servers in {ClientFile}", isCommandLine: true)
+            : null;
+
+    private static async Task<string?> TryReadClusterIdAsync(ClusterTarget target, TimeSpan timeout)
+    {
+        using var admin = CommandContext.Connect(target, timeout);
+        try
+        {
+            await admin.Cluster.AnyAsync();
+            return admin.Cluster.Connections.ClusterId;
+        }
+        catch (NoBrokerException)
+        {
+            return null;
+        }
     }
 
     private string? ClientProperty(string key) => ClientProperties.FindLast(entry => entry.Key == key).Value?.Trim();

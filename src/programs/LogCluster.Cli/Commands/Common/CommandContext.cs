@@ -49,6 +49,10 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public QueueNames Queues => field ??= new(Admin);
 
+    /// <summary>The id and address of the connected cluster; null if the command has not contacted one.</summary>
+    public string? ClusterName =>
+        _admin?.Cluster is { Connections.ClusterId: { } id } cluster ? $"{id} at {cluster.Addresses.First()}" : null;
+
     /// <summary>Creates an admin client that uses the real network and clock. The caller disposes it.</summary>
     public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null) =>
         new(AccessTo(target, timeout), onWait);
@@ -156,9 +160,12 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     public bool OnlyPreviews(string change)
     {
         if (IsDryRun)
-            Errors.WriteLine(SafeText.Escape($"Would {change}."));
+            Preview(change);
         return IsDryRun;
     }
+
+    /// <summary>Prints a change that the command would make.</summary>
+    public void Preview(string change) => Error.WriteLine(SafeText.Escape($"Would {change}."));
 
     public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);
 
@@ -237,6 +244,8 @@ internal sealed class LogctlCommand(string name, string description, params stri
                 if (parsed.GetValue(common.LocalTime))
                     TimeText.UseLocalTime();
                 using var context = new CommandContext(parsed, common, cancellation);
+                if (context.IsGiven(common.Bootstrap))
+                    await context.Target.RequireOneClusterAsync(context.Timeout);
                 try
                 {
                     return await action(context);

@@ -37,25 +37,27 @@ internal sealed class ConfigChangeOptions
         return changes;
     }
 
-    /// <summary>
-    /// Applies the configuration changes. With <c>--dry-run</c>, only validates them and prints their values and warnings.
-    /// </summary>
-    public static async Task ApplyAsync(CommandContext context, ResourceName resource, IReadOnlyList<ConfigChange> changes)
+    /// <summary>Plans the changes. With <c>--execute</c>, it does not wait for partition leaders to count the deleted records.</summary>
+    public static async Task<SettingsPlan> PlanAsync(
+        CommandContext context,
+        Option<bool> execute,
+        ResourceName resource,
+        IReadOnlyList<ConfigChange> changes
+    ) => context.Get(execute) ? new(changes) : await new SettingsChange(context.Admin, resource).PlanAsync(changes);
+
+    /// <summary>Applies a plan, or else prints its current and new values.</summary>
+    public static async Task RunAsync(CommandContext context, ResourceName resource, SettingsPlan plan, bool applies)
     {
         var change = new SettingsChange(context.Admin, resource);
-        var plan = context.IsDryRun ? await change.PlanAsync(changes) : new(changes);
-        await change.ApplyAsync(plan, context.IsDryRun);
-        if (context.IsDryRun)
+        if (applies)
         {
-            var present = await change.ReadShownAsync(changes);
-            foreach (var one in changes)
-            {
-                var values = present.TryGetValue(one.Name, out var now) ? ValuesOf(one, now) : "";
-                context.OnlyPreviews($"change {one.Name} of {resource}{values}");
-            }
+            await change.ApplyAsync(plan);
+            return;
         }
 
-        context.Warn(plan.Warnings);
+        var present = await change.ReadShownAsync(plan.Changes);
+        foreach (var one in plan.Changes)
+            context.Preview($"change {one.Name} of {resource}{(present.TryGetValue(one.Name, out var now) ? ValuesOf(one, now) : "")}");
     }
 
     private static string ValuesOf(ConfigChange change, string? now)

@@ -299,15 +299,20 @@ internal static class GroupsDeleteCommand
             foreach (var name in await context.Queues.GroupsAsync(context.Get(names)))
                 groups.Add(await context.Admin.Groups.DescribeAsync(name));
             await context.Queues.NoteGroupsAsync(groups);
-            groups.ForEach(group => group.RequireInactive());
+            var plans = new List<(string Group, GroupDeletion Deletion, int OffsetCount)>();
+            foreach (var group in groups)
+            {
+                var deletion = new GroupDeletion(context.Admin, group.Group) { AcceptsQueues = true };
+                plans.Add((group.Group, deletion, (await deletion.PlanAsync()).Count));
+            }
+
             using (var rows = context.Rows("group", "committedPartitions", "action"))
             {
-                foreach (var group in groups)
+                foreach (var (group, deletion, offsetCount) in plans)
                 {
-                    var offsets = await context.Admin.Commits.FetchAsync(group.Group);
-                    rows.Write(group.Group, offsets.Count, ExecuteOption.Action(context, execute, "delete"));
                     if (context.Get(execute))
-                        await context.Admin.Groups.DeleteAsync(group.Group);
+                        await deletion.ApplyAsync();
+                    rows.Write(group, offsetCount, ExecuteOption.Action(context, execute, "delete"));
                 }
             }
 

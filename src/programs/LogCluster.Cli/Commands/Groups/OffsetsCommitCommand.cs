@@ -56,13 +56,17 @@ internal static class OffsetsImportCommand
     }
 }
 
-/// <summary><c>logctl offsets export</c>: writes a file for <c>offsets import</c>, by default as CSV.</summary>
+/// <summary><c>logctl offsets export</c>: writes a file for <c>offsets import</c>, by default in Kafka's format.</summary>
 internal static class OffsetsExportCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = GroupArgument.One();
-        return new LogctlCommand("export", "Write the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv")
+        return new LogctlCommand(
+            "export",
+            "Write the committed offsets of a group as CSV, like kafka-consumer-groups --export. With -o csv, it adds a header.",
+            "logctl offsets export billing > billing.csv"
+        )
         {
             name,
         }.WithAction(common, async context =>
@@ -70,13 +74,8 @@ internal static class OffsetsExportCommand
             var offsets = await context.Admin.Commits.FetchAsync(await context.Queues.GroupAsync(context.Get(name)), isStable: true);
             if (offsets.Count == 0)
                 throw new LogctlException($"Group {context.Get(name)} has no committed offsets.");
-            using var rows = RowWriter.Create(
-                context.HasFormat ? context.Format : OutputFormat.Csv,
-                context.Output,
-                "topic",
-                "partition",
-                "offset"
-            );
+            string[] columns = ["topic", "partition", "offset"];
+            using var rows = context.HasFormat ? context.Rows(columns) : new CsvRowWriter(context.Output, columns, withNames: false);
             foreach (var (partition, committed) in offsets)
                 rows.Write(partition.Topic, partition.Partition, committed.Offset);
         });

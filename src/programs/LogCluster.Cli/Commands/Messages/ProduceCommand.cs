@@ -86,13 +86,18 @@ internal static class ProduceCommand
                 number++;
                 try
                 {
-                    var (key, value, headers, timestampMs) = layout.Read(line);
+                    var record = layout.Read(line);
+                    if (record.Partition is { } own && topic.Find(own) is null)
+                        throw new FormatException(
+                            $"belongs in partition {own}, but {topic.Name} has {Plural.Of(topic.Partitions.Count, "partition")}. "
+                                + "Add partitions, or partition the records by key with --partitioner murmur2"
+                        );
                     await producer.AppendAsync(
-                        partition,
-                        timestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
-                        key is null ? null : encodeKey(key),
-                        value is null ? null : encodeValue(value),
-                        headers
+                        partition ?? record.Partition,
+                        record.TimestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
+                        record.Key is null ? null : encodeKey(record.Key),
+                        record.Value is null ? null : encodeValue(record.Value),
+                        record.Headers
                     );
                 }
                 catch (FormatException e)
@@ -193,7 +198,8 @@ internal sealed class ProduceOptions
     public Option<string?> Format { get; } =
         new Option<string?>("--format")
         {
-            Description = "With jsonl each line has the key, value, headers and timestamp of a record, as consume -o jsonl prints them.",
+            Description =
+                "With jsonl each line is a record, as consume -o jsonl prints it. It keeps its partition unless you use --partitioner.",
         }.AcceptOnlyFromAmong("text", "jsonl");
 
     public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, read every key and value as base64." };

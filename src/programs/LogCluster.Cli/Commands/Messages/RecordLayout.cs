@@ -22,6 +22,9 @@ internal sealed record RecordLayout(
 
     private string? SeparatorText { get; init; }
 
+    /// <summary>Whether a JSON record goes to its own partition, because no option selects another or changes its key.</summary>
+    private bool KeepsPartitions { get; init; }
+
     public static RecordLayout From(CommandContext context, ProduceOptions options)
     {
         var separator = context.Get(options.KeySeparator);
@@ -55,6 +58,10 @@ internal sealed record RecordLayout(
         {
             SeparatorText = separator,
             Json = isJson ? bytes : null,
+            KeepsPartitions = !Array.Exists<Option>(
+                [options.Partition, options.Partitioner, options.Key, options.KeySchema, options.Delay],
+                context.IsGiven
+            ),
         };
     }
 
@@ -67,7 +74,10 @@ internal sealed record RecordLayout(
         if (Json is { } bytes)
         {
             var read = RecordJson.Read(line, bytes);
-            return new(Key ?? read.Key, read.Value, [.. read.Headers, .. Headers], FixedTimestampMs ?? read.TimestampMs);
+            return new(Key ?? read.Key, read.Value, [.. read.Headers, .. Headers], FixedTimestampMs ?? read.TimestampMs)
+            {
+                Partition = KeepsPartitions ? read.Partition : null,
+            };
         }
 
         var at = KeySeparator is null ? -1 : line.AsSpan().IndexOf(KeySeparator);

@@ -1,10 +1,8 @@
 using System.CommandLine;
 using System.Text;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Search;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.SchemaFormats;
 
 namespace LogCluster.Cli.Commands.Messages;
 
@@ -12,12 +10,7 @@ namespace LogCluster.Cli.Commands.Messages;
 internal sealed class SearchCommand
 {
     private readonly Argument<string> _topic = new("topic") { Description = "The topic to search." };
-    private readonly Option<string?> _key = Parameter.WithValue<string?>(
-        "--key",
-        "TEXT",
-        "The exact key. Searches only the partitions that the Java and librdkafka partitioners select.",
-        "-k"
-    );
+    private readonly Option<string?> _key = Parameter.WithValue<string?>("--key", "TEXT", "The exact key.", "-k");
     private readonly Option<string?> _id = Parameter.WithValue<string?>(
         "--id",
         "ID",
@@ -33,10 +26,6 @@ internal sealed class SearchCommand
         "--json",
         "A field of a value in JSON, such as customer.id=42; repeatable."
     );
-    private readonly Option<bool> _everywhere = new("--all-partitions")
-    {
-        Description = "Search all partitions for --key, for example after partitions were added.",
-    };
     private readonly Option<int> _count = CountOption.Create("Stop after N matches.", 100);
     private readonly PrintOptions _print = new(RecordFormat.Table);
 
@@ -57,7 +46,6 @@ internal sealed class SearchCommand
             search._text,
             search._headers,
             search._fields,
-            search._everywhere,
             search._count,
         };
         var range = new RangeOptions(command);
@@ -70,26 +58,21 @@ internal sealed class SearchCommand
         var (filter, (only, from, to), name) = (FilterOf(context), range.Read(context), context.Get(_topic));
         _print.CheckFormat(context);
         name = await context.Queues.TopicAsync(name);
-        var topic = await context.Cluster.RequireTopicAsync(name);
-        var partitions =
-            filter.Key is null || only is not null || context.Get(_everywhere) || await MayEncodeKeysAsync(context, name)
-                ? [.. await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)])]
-                : await RecordSearch.PartitionsOfAsync(context.Admin, topic, filter.Key);
+        // A key can be in any partition, because partitions may have been added, and producers may choose one.
+        var partitions = await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)]);
         var search = await RecordSearch.OpenAsync(
             context.Admin,
-            await context.Cluster.Leaders.WithoutLostAsync(partitions),
+            await context.Cluster.Leaders.WithoutLostAsync([.. partitions]),
             filter,
             from,
             to
         );
         var matchCount = await PrintAsync(context, search);
-        var rest = search.LeftCount switch
-        {
-            > 0 and var left => $" Stopped with up to {Plural.Of(left, "record")} unread"
-                + (context.Cancellation.IsCancellationRequested ? "." : "; raise --count for more."),
-            _ when only is null && partitions.Count < topic.Partitions.Count => " With another partitioner, use --all-partitions.",
-            _ => "",
-        };
+        var rest =
+            search.LeftCount > 0
+                ? $" Stopped with up to {Plural.Of(search.LeftCount, "record")} unread"
+                    + (context.Cancellation.IsCancellationRequested ? "." : "; raise --count for more.")
+                : "";
         await CommandContext.Errors.WriteLineAsync(
             $"Found {Plural.Of(matchCount, "match")} in {Plural.Of(search.ReadCount, "record")} of "
                 + $"{Excerpt.OfNames([.. search.Partitions.Select(id => $"{id}")])}.{rest}"
@@ -100,19 +83,6 @@ internal sealed class SearchCommand
                     + SafeText.Escape(search.DecodingFault ?? "If they have schemas, add --schema-registry URL.")
             );
         return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;
-    }
-
-    /// <summary>Returns whether the topic's keys may be encoded with a schema, whose id then affects their partition.</summary>
-    private static async Task<bool> MayEncodeKeysAsync(CommandContext context, string topic)
-    {
-        try
-        {
-            return await context.Admin.Registry.FindAsync(SubjectNames.Of(topic, isKey: true)) is not null;
-        }
-        catch (Exception e) when (e is AdminException or IOException)
-        {
-            return true;
-        }
     }
 
     private async Task<int> PrintAsync(CommandContext context, RecordSearch search)

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -24,27 +25,17 @@ internal static class DirectoryMove
     )
     {
         var (broker, path) = Parse(place);
-        var directories = (await context.Admin.Directories.DescribeAsync()).Where(directory => directory.Broker == broker).ToList();
-        if (directories.Count == 0)
-            throw new LogctlException($"Broker {broker} does not respond, or is not part of the cluster.");
-        if (directories.TrueForAll(directory => directory.Path != path))
-            throw new LogctlException(
-                $"Broker {broker} has no log directory {path}. It has {string.Join(", ", directories.Select(directory => directory.Path))}."
-            );
-        var present = directories.SelectMany(directory => directory.Logs).Select(log => log.Partition).ToHashSet();
-        var replicas = partitions.Where(present.Contains).ToList();
-        if (replicas.Count == 0)
-            throw new LogctlException($"Broker {broker} has no replica of {string.Join(", ", partitions)}.");
-        var results = context.Get(execute) ? await context.Admin.Directories.MoveAsync(broker, path, replicas) : [];
+        var move = new LogDirectoryMove(context.Admin, broker, path);
+        var replicas = await move.PlanAsync(partitions);
+        var results = context.Get(execute) ? await move.ApplyAsync(replicas) : [];
         var exitCode = ExitCode.Done;
         using (var rows = context.Rows("topic", "partition", "broker", "directory", "newDirectory", "action"))
         {
-            foreach (var partition in replicas)
+            foreach (var (partition, current) in replicas)
             {
                 var error = results.GetValueOrDefault(partition);
                 if (error != ErrorCode.None)
                     exitCode = ExitCode.Failed;
-                var current = directories.Find(directory => directory.Logs.Any(log => log.Partition == partition && !log.IsFuture))?.Path;
                 rows.Write(
                     partition.Topic,
                     partition.Partition,

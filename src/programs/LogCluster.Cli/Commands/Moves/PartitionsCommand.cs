@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Moves;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -76,14 +75,15 @@ internal static class PartitionsElectCommand
                         await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
                         withHidden: true
                     );
+            var election = new LeaderElection(context.Admin, selected, context.Get(unclean));
             if (context.IsDryRun || (context.Get(unclean) && !context.Get(execute)))
             {
-                await PreviewAsync(context, selected, context.Get(unclean));
+                Preview(context, await election.PlanAsync(), context.Get(unclean));
                 ExecuteOption.Remind(context, execute);
                 return ExitCode.Done;
             }
 
-            var response = await context.Admin.Reassignments.ElectLeadersAsync(selected, context.Get(unclean));
+            var response = await election.ApplyAsync();
             var state = context.Get(unclean) ? "has a leader" : "is led by its preferred replica";
             if (response.ReplicaElectionResults.All(topic => topic.PartitionResult.Count == 0))
                 CommandContext.Errors.WriteLine($"Nothing to do: every partition {state}.");
@@ -91,21 +91,19 @@ internal static class PartitionsElectCommand
         });
     }
 
-    private static async Task PreviewAsync(CommandContext context, SortedSet<TopicPartition>? selected, bool isUnclean)
+    private static void Preview(CommandContext context, List<PartitionPlace> places, bool isUnclean)
     {
-        var places = (await context.Cluster.DescribeAsync(null, withHidden: true)).Topics.Values.SelectMany(topic => topic.Places);
         using var rows = context.List("No partition requires an election.", "topic", "partition", "result");
-        foreach (var (id, info) in places.Where(place => selected?.Contains(place.Id) != false))
+        foreach (var (id, info) in places)
         {
             var preferred = info.Replicas[0];
-            if (isUnclean && info.Leader == NodeId.None)
-                rows.Write(id.Topic, id.Partition, "would elect any replica that runs, and may lose records");
-            else if (!isUnclean && info.Leader.Value != preferred)
-                rows.Write(
-                    id.Topic,
-                    id.Partition,
-                    info.InSync.Contains(preferred) ? $"would elect broker {preferred}" : $"broker {preferred} is not in sync"
-                );
+            rows.Write(
+                id.Topic,
+                id.Partition,
+                isUnclean ? "would elect any replica that runs, and may lose records"
+                    : info.InSync.Contains(preferred) ? $"would elect broker {preferred}"
+                    : $"broker {preferred} is not in sync"
+            );
         }
     }
 
@@ -173,67 +171,57 @@ internal static class PartitionsMoveCommand
                 != 1
             )
                 throw new WrongCommandLineException("Specify --to, --log-dir or --cancel.");
-            if (context.Get(directory) is { } place)
-                return await DirectoryMove.RunAsync(
-                    context,
-                    place,
-                    execute,
-                    await TopicSelection.ResolveAsync(
-                        context.Admin,
-                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
-                        withHidden: true
-                    )
-                );
             var brokers = context.Get(to) is { } text ? Parse(text) : null;
-            var registered = (await context.Admin.Nodes.RegisteredBrokersAsync()).Select(broker => broker.Info.Id.Value).ToHashSet();
-            if (brokers?.Where(id => !registered.Contains(id)).Cast<int?>().FirstOrDefault() is { } unknown)
-                throw new LogctlException($"Broker {unknown} is not part of the cluster.");
             var selected = await TopicSelection.ResolveAsync(
                 context.Admin,
                 await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names))),
                 withHidden: true
             );
-            var cancelled = brokers is null
-                ? (await context.Admin.Reassignments.ListAsync()).IntersectBy(selected, move => move.Partition).ToList()
-                : null;
-            if (cancelled is not null)
-                selected = [.. selected.Intersect(cancelled.Select(move => move.Partition))];
-            if (selected.Count == 0)
-                throw new LogctlException("None of these partitions is being reassigned.");
-            var metadata = await context.Cluster.DescribeAsync(
-                selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
-                withHidden: true
-            );
-            var results = context.Get(execute)
-                ? await context.Admin.Reassignments.ReassignAsync(selected.Select(partition => (partition, (IReadOnlyList<int>?)brokers)))
-                : [];
-            if (context.Get(execute) && cancelled is not null)
-                await new MoveThrottle(context.Admin, bytesPerSecond: null).OnCancelledAsync(cancelled);
-            var exitCode = ExitCode.Done;
-            using (var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "action"))
-            {
-                foreach (var partition in selected)
-                {
-                    var error = results.GetValueOrDefault(partition).Reason;
-                    if (error is not null)
-                        exitCode = ExitCode.Failed;
-                    rows.Write(
-                        partition.Topic,
-                        partition.Partition,
-                        metadata.Require(partition.Topic).Find(partition.Partition)?.Replicas,
-                        brokers,
-                        error is null
-                            ? ExecuteOption.Action(context, execute, brokers is null ? "cancel" : "move")
-                            : new Shown(error, Tone: Tone.Bad)
-                    );
-                }
-            }
-
-            if (selected.Any(id => metadata.Require(id.Topic).Find(id.Partition)?.Replicas.Count > brokers?.Count))
-                context.Warn([new PlanWarning.FewerReplicas(brokers!.Count)]);
-            ExecuteOption.Remind(context, execute);
-            return exitCode;
+            if (context.Get(directory) is { } place)
+                return await DirectoryMove.RunAsync(context, place, execute, selected);
+            var move = new PartitionMove(context.Admin, selected) { WaitsForBrokers = true };
+            return await (brokers is null ? CancelAsync(context, execute, move) : StartAsync(context, execute, move, brokers));
         });
+    }
+
+    private static async Task<int> StartAsync(CommandContext context, Option<bool> execute, PartitionMove move, List<int> brokers)
+    {
+        var plan = await move.PlanAsync(brokers);
+        var rejected = context.Get(execute) ? await move.TryApplyAsync(plan) : [];
+        var moves = plan.Moves.Select(one => (one.Partition.Id, one.Partition.Replicas));
+        Show(context, ExecuteOption.Action(context, execute, "move"), moves, brokers, rejected);
+        ExecuteOption.Remind(context, execute, plan.Warnings);
+        return rejected.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+    }
+
+    private static async Task<int> CancelAsync(CommandContext context, Option<bool> execute, PartitionMove move)
+    {
+        var moves = await move.PlanCancelAsync();
+        if (moves.Count == 0)
+            throw new LogctlException("None of these partitions is being reassigned.");
+        var rejected = context.Get(execute) ? await move.TryCancelAsync(moves) : [];
+        Show(context, ExecuteOption.Action(context, execute, "cancel"), moves.Select(one => (one.Partition, one.Replicas)), null, rejected);
+        ExecuteOption.Remind(context, execute);
+        return rejected.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+    }
+
+    private static void Show(
+        CommandContext context,
+        string action,
+        IEnumerable<(TopicPartition Id, IReadOnlyList<int> Replicas)> moves,
+        List<int>? brokers,
+        Dictionary<TopicPartition, string> rejected
+    )
+    {
+        using var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "action");
+        foreach (var (id, replicas) in moves)
+            rows.Write(
+                id.Topic,
+                id.Partition,
+                replicas,
+                brokers,
+                rejected.TryGetValue(id, out var reason) ? new Shown(reason, Tone: Tone.Bad) : action
+            );
     }
 
     private static List<int> Parse(string text) =>

@@ -1,4 +1,4 @@
-using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Nodes;
@@ -21,35 +21,21 @@ internal static class ClusterAcceptClockCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var (survey, forcedId) = (await context.Admin.Nodes.FindUntrustedClocksAsync(), context.Get(forced));
-            var clocks = survey.Untrusted.Where(clock => forcedId is null || clock.Broker.Value == forcedId).ToList();
+            var acceptance = new ClockAcceptance(context.Admin, context.Get(forced));
+            var plan = await acceptance.PlanAsync();
             using (var rows = context.Rows("broker", "time", "problem"))
             {
-                foreach (var clock in clocks)
+                foreach (var clock in plan.Untrusted)
                     rows.Write(clock.Broker.Value, TimeText.ToIso(clock.WallClockMs), clock.Reason);
             }
 
-            if (clocks.Count == 0)
-            {
-                survey.RequireComplete();
-                if (forcedId is not null)
-                    throw new AdminException($"No broker with id {forcedId} reports a clock problem, so nothing was changed.");
+            if (plan.Untrusted.Count == 0)
                 CommandContext.Errors.WriteLine("No broker reports a clock problem.");
-                return;
-            }
-
-            if (context.Get(execute))
-            {
-                foreach (var clock in clocks)
-                    await context.Admin.Nodes.AcceptClockAsync(clock.Broker, force: forcedId is not null);
-            }
+            else if (context.Get(execute))
+                await acceptance.ApplyAsync(plan);
             else
-            {
                 ExecuteOption.Remind(context, execute);
-            }
-
-            if (forcedId is null)
-                survey.RequireComplete();
+            plan.RequireComplete();
         });
     }
 }

@@ -23,7 +23,7 @@ internal static class ClusterAdoptStoreCommand
         }.WithChange(common, async context =>
         {
             var adoption = new StoreAdoption(context.Admin, new(context.Get(broker)));
-            var store = await adoption.DescribeStoreAsync();
+            var store = await adoption.PlanAsync();
             if (await adoption.FindProblemAsync() is { } problem)
             {
                 CommandContext.Errors.WriteLine(SafeText.Escape($"Warning: on broker {context.Get(broker)}, {problem}"));

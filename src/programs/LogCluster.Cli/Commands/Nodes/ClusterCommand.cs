@@ -1,6 +1,5 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -149,7 +148,7 @@ internal static class ClusterDescribeCommand
         return new Shown(
             seconds,
             seconds is null ? null : $"{Units.Duration(seconds.Value)} ago",
-            seconds > NodeChecks.SilenceSecondsMax ? Tone.Bad : Tone.Plain
+            seconds > QuorumInfo.SilenceSecondsMax ? Tone.Bad : Tone.Plain
         );
     }
 

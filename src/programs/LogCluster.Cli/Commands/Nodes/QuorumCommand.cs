@@ -1,6 +1,5 @@
 using System.CommandLine;
-using LogCluster.Admin.Connections;
-using LogCluster.Admin.Health;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -132,21 +131,13 @@ internal static class QuorumAddCommand
             endpoints,
         }.WithChange(common, async context =>
         {
-            var request = new AddRaftVoterRequest
-            {
-                ClusterId = null,
-                TimeoutMs = context.Cluster.TimeoutMs,
-                VoterId = context.Get(id),
-                VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
-                Listeners = [.. context.Get(endpoints).Select(ParseListener)],
-            };
-            if (context.OnlyPreviews($"make controller {request.VoterId} a voter"))
+            var (node, directoryId) = (context.Get(id), QuorumDirectory.Parse(context.Get(directory)));
+            var plan = new VoterChange(context.Admin, node, directoryId).PlanAddition([.. context.Get(endpoints).Select(ParseListener)]);
+            if (context.OnlyPreviews($"make controller {node} a voter"))
                 return;
-            var any = await context.Cluster.AnyAsync();
-            using var response = await any.SendAsync(request);
-            response.Body.ErrorCode.ThrowIfError($"Controller {request.VoterId}", response.Body.ErrorMessage);
+            await plan.ApplyAsync();
             using var rows = context.Rows("node", "directory", "action");
-            rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), "added");
+            rows.Write(node, directoryId.ToString(), "added");
         });
     }
 
@@ -185,34 +176,13 @@ internal static class QuorumRemoveCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var request = new RemoveRaftVoterRequest
-            {
-                ClusterId = null,
-                VoterId = context.Get(id),
-                VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
-            };
-            var quorum = await context.Cluster.Quorum.DescribeAsync();
-            if (
-                !quorum.Partition.CurrentVoters.Exists(voter =>
-                    voter.ReplicaId == request.VoterId && voter.ReplicaDirectoryId == request.VoterDirectoryId
-                )
-            )
-                throw new LogctlException($"Controller {request.VoterId} with directory {request.VoterDirectoryId} is not a voter.");
+            var (node, directoryId) = (context.Get(id), QuorumDirectory.Parse(context.Get(directory)));
+            var plan = await new VoterChange(context.Admin, node, directoryId).PlanRemovalAsync();
             if (context.Get(execute))
-            {
-                var any = await context.Cluster.AnyAsync();
-                using var response = await any.SendAsync(request);
-                response.Body.ErrorCode.ThrowIfError($"Controller {request.VoterId}", response.Body.ErrorMessage);
-            }
-
+                await plan.ApplyAsync();
             using (var rows = context.Rows("node", "directory", "action"))
-                rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
-            if (quorum.SecondsSinceFetch(request.VoterId) < NodeChecks.SilenceSecondsMax)
-                CommandContext.Errors.WriteLine(
-                    $"Warning: controller {request.VoterId} is still running. With controller.quorum.auto.join.enable=true it "
-                        + "becomes a voter again at its next start, and on Apache Kafka immediately. Stop it, or disable that setting."
-                );
-            ExecuteOption.Remind(context, execute);
+                rows.Write(node, directoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 }

@@ -98,29 +98,38 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
             $"{Path} set {Examples[kind.Id].Keys}{Examples[kind.Id].Properties}"
         );
         command.Aliases.Add("create");
-        var force = new Option<bool>("--force") { Description = "Apply a change that removes settings or the last administrator." };
+        var force = new Option<bool>("--force")
+        {
+            Description = "Apply a change that removes settings or the last administrator, or adds an unknown tag.",
+        };
         command.Add(force);
+        var execute = kind.IsPolicy ? ExecuteOption.CreateForDeletions() : null;
+        if (execute is not null)
+            command.Add(execute);
         var (read, password) = (AddFields(command, Shown), kind == AmqpKind.Users ? new NewPassword() : null);
         foreach (var option in password is null ? [] : (Option[])[password.FromFile, password.Generated])
             command.Add(option);
         return command.WithChange(common, async context =>
         {
             var resources = new AmqpResources(context.Cluster, kind);
-            var change = await resources.PlanSetAsync(read(context));
-            if (!context.Get(force) && await resources.FindRiskAsync(change) is { } risk)
-                throw new AdminException($"{risk} To apply the change anyway, add --force.");
+            var change = await resources.PlanSetAsync(read(context), context.Get(force));
+            if (!context.Get(force) && change.Warnings.FirstOrDefault(warning => !warning.DeletesData) is { } risk)
+                throw new AdminException($"{WarningText.Of(risk)} To apply the change anyway, add --force.");
+            var applies = execute is null ? !context.IsDryRun : ExecuteOption.Applies(context, execute, change.Warnings);
             var generates = password is not null && context.Get(password.Generated);
             if (password is not null && !context.IsDryRun && (change.Before is null || generates || context.IsGiven(password.FromFile)))
                 change.After["password"] = password.Read(context);
-            if (!context.IsDryRun)
-                await resources.SetAsync(change);
-            var action = (context.IsDryRun ? "would be " : "") + (change.Before is null ? "created" : "updated");
-            using var rows = context.Rows([.. Columns, "action", .. generates ? ["password"] : Array.Empty<string>()]);
-            rows.Write([
-                .. Shown.Select(field => change.After[field.Name]),
-                action,
-                .. generates ? [change.After["password"]] : Array.Empty<string>(),
-            ]);
+            if (applies)
+                await resources.ApplyAsync(change);
+            var action = (applies ? "" : "would be ") + (change.Before is null ? "created" : "updated");
+            using (var rows = context.Rows([.. Columns, "action", .. generates ? ["password"] : Array.Empty<string>()]))
+                rows.Write([
+                    .. Shown.Select(field => change.After[field.Name]),
+                    action,
+                    .. generates ? [change.After["password"]] : Array.Empty<string>(),
+                ]);
+            if (execute is not null)
+                ExecuteOption.Conclude(context, execute, change.Warnings);
         });
     }
 

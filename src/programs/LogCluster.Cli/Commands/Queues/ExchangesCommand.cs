@@ -69,14 +69,14 @@ internal static class ExchangesCommand
                     target ?? throw new WrongCommandLineException("logctl exchanges create: name the exchange, or its topic with --for.")
                 );
             string[] bound = [.. (context.Get(bindings) ?? []).Append(target).OfType<string>()];
-            var settings = await new ExchangeClient(context.Admin).CreateAsync(
-                exchange,
+            var (settings, plan) = await new ExchangeChange(context.Admin, exchange).PlanCreationAsync(
                 context.Get(type)!,
                 bound,
                 context.Get(partitions),
-                NamedValues.ParseSettings("--config", context.Get(config)),
-                context.IsDryRun
+                NamedValues.ParseSettings("--config", context.Get(config))
             );
+            if (!context.IsDryRun)
+                await plan.ApplyAsync();
             using var rows = context.Rows("exchange", "type", "bindings");
             rows.Write(exchange, settings[ExchangeClient.TypeKey], settings[ExchangeClient.BindingsKey]);
         });
@@ -155,9 +155,9 @@ internal static class ExchangesCommand
             bindings,
         }.WithChange(common, async context =>
         {
-            var client = new ExchangeClient(context.Admin);
-            await client.ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds: true, context.IsDryRun);
-            context.OnlyPreviews($"bind {string.Join(", ", context.Get(bindings))}");
+            var plan = await new ExchangeChange(context.Admin, context.Get(name)).PlanBindingsAsync(context.Get(bindings), adds: true);
+            if (!context.OnlyPreviews($"bind {string.Join(", ", context.Get(bindings))}"))
+                await plan.ApplyAsync();
         });
     }
 
@@ -175,9 +175,9 @@ internal static class ExchangesCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var client = new ExchangeClient(context.Admin);
-            await client.ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds: false, !context.Get(execute));
-            ExecuteOption.OnlyPreviews(context, execute, $"unbind {string.Join(", ", context.Get(bindings))}");
+            var plan = await new ExchangeChange(context.Admin, context.Get(name)).PlanBindingsAsync(context.Get(bindings), adds: false);
+            if (!ExecuteOption.OnlyPreviews(context, execute, $"unbind {string.Join(", ", context.Get(bindings))}"))
+                await plan.ApplyAsync();
         });
     }
 

@@ -207,7 +207,7 @@ internal static class QueuesCommand
     {
         var command = new LogctlCommand(
             "consumers",
-            "List the consumers of a queue, with their connections.",
+            "List the consumers of a queue, with their connections and unacknowledged messages.",
             "logctl queues consumers jobs"
         );
         var named = new QueueArgument(command);
@@ -222,19 +222,35 @@ internal static class QueuesCommand
                     "prefetch",
                     "acks",
                     "connection",
-                    "selector"
+                    "selector",
+                    "name",
+                    "unacked",
+                    "oldestDeliverySeconds|oldest delivery"
                 )
             )
             {
                 foreach (var one in queue.Consumers)
-                    rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection, one.Selector);
+                    rows.Write(
+                        one.Id,
+                        one.Client,
+                        one.Prefetch,
+                        one.Acknowledges,
+                        one.Connection,
+                        one.Selector,
+                        one.Name,
+                        one.Unacknowledged,
+                        one.OldestDeliverySeconds is { } age ? new Shown(age, Units.Duration(age)) : null
+                    );
             }
 
-            if (queue.Diagnosed is { Status.IsProblem: true } && queue.Consumers is [{ Connection: { } connection }, ..])
+            if (
+                queue.Diagnosed is { Status.IsProblem: true }
+                && queue.Consumers.MaxBy(one => one.OldestDeliverySeconds) is { Connection: { } connection }
+            )
             {
                 await context.Output.FlushAsync(context.Cancellation);
                 CommandContext.Errors.WriteLine(
-                    $"To requeue a consumer's unacknowledged messages: logctl queues close {connection.Split(' ')[0]}"
+                    $"To requeue a consumer's unacknowledged messages: logctl queues close {SafeText.Quote(connection.Split(' ')[0])}"
                 );
             }
         });

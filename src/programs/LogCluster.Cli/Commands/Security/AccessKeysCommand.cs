@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Security.Cryptography;
-using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Security;
@@ -49,13 +49,12 @@ internal static class AccessKeysCommand
         }.WithChange(common, async context =>
         {
             var (user, path) = (context.Get(name), context.Get(file));
-            if (!(await context.Admin.Users.ListAsync()).Contains(user))
-                throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
+            var id = context.Get(chosenId) ?? RandomNumberGenerator.GetHexString(IdLength);
+            var secret = path is null || context.IsDryRun ? NewPassword.Generate() : NewPassword.ReadFile(path);
+            var plan = await new AccessKeyOperations(context.Admin).PlanCreationAsync(user, id, secret);
             if (context.OnlyPreviews($"create an access key for user {user}"))
                 return;
-            var id = context.Get(chosenId) ?? RandomNumberGenerator.GetHexString(IdLength);
-            var secret = path is null ? NewPassword.Generate() : NewPassword.ReadFile(path);
-            await context.Admin.AccessKeys.CreateAsync(user, id, secret);
+            await plan.ApplyAsync();
             using var rows = context.Rows("user", "accessKey", "secretKey");
             rows.Write(user, id, path is null ? secret : null);
         });
@@ -74,12 +73,11 @@ internal static class AccessKeysCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var key = (await context.Admin.AccessKeys.ListAsync()).Find(one => one.Id == context.Get(id))
-                ?? throw new AdminException($"There is no access key {context.Get(id)}. See: logctl users keys list");
+            var (user, plan) = await new AccessKeyOperations(context.Admin).PlanRevocationAsync(context.Get(id));
             if (context.Get(execute))
-                await context.Admin.AccessKeys.RevokeAsync(key.User, key.Id);
+                await plan.ApplyAsync();
             using (var rows = context.Rows("user", "accessKey", "action"))
-                rows.Write(key.User, key.Id, context.Get(execute) ? "revoked" : "would be revoked");
+                rows.Write(user, context.Get(id), context.Get(execute) ? "revoked" : "would be revoked");
             ExecuteOption.Remind(context, execute);
         });
     }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Core.Security;
@@ -66,8 +67,9 @@ internal static class AclsCommand
         }.WithChange(common, async context =>
         {
             var acls = words.Read(context);
+            var plan = new AclChange(context.Admin, acls).PlanAddition();
             if (!context.IsDryRun)
-                await context.Admin.Acls.AddAsync(acls);
+                await plan.ApplyAsync();
             Show(context, acls);
         });
     }
@@ -89,11 +91,11 @@ internal static class AclsCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var acls = words.Read(context);
+            var change = new AclChange(context.Admin, words.Read(context));
             if (context.Get(execute))
-                await context.Admin.Acls.DeleteExactlyAsync(acls, deleted => Show(context, deleted));
+                await change.DeleteAsync(deleted => Show(context, deleted));
             else
-                Show(context, acls.Intersect(await context.Admin.Acls.ListAsync(new(Principal: acls[0].Principal))));
+                Show(context, (await change.PlanDeletionAsync()).Found);
             ExecuteOption.Remind(context, execute);
         });
     }

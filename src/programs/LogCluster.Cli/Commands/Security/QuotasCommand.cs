@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Core.Security;
@@ -48,8 +49,9 @@ internal static class QuotasCommand
             var (entity, changes) = (ParseEntity(context.Get(parts)), rates.Read(context));
             if (changes.Count == 0)
                 throw new WrongCommandLineException("Specify a quota, such as --produce 10MB.");
+            var plan = await new QuotaChange(context.Admin, entity).PlanAsync(changes);
             if (!context.IsDryRun)
-                await context.Admin.Quotas.ChangeAsync(entity, changes);
+                await plan.ApplyAsync();
             using var rows = context.Rows("entity", "quota", "rate");
             foreach (var (key, rate) in changes)
                 rows.Write($"{entity}", key, Show(key, rate));

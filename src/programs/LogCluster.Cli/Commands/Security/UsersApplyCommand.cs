@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Net;
-using System.Text.Json;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
@@ -17,12 +16,7 @@ internal static class UsersApplyCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var file = new Argument<FileInfo>("file")
-        {
-            Description =
-                """JSON: [{"name": "shop", "passwordFile": "shop.txt", "acls": [{"resource": "topic/shop.", "prefix": true, """
-                + "\"operations\": [\"read\"], \"deny\": false, \"host\": \"*\"}]}]. A user without acls loses all of them.",
-        };
+        var file = new Argument<FileInfo>("file") { Description = $"JSON: {WantedUser.Example}. A user without acls loses all of them." };
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
         var force = new Option<bool>("--force")
         {
@@ -77,9 +71,10 @@ internal static class UsersApplyCommand
     {
         if (user.Password is null)
             return [];
+        var plan = new UserChange(context.Admin, user.Name).PlanCredentials(user.Password);
         if (context.IsDryRun)
             return ["would set the password"];
-        await context.Admin.Users.SetPasswordAsync(user.Name, user.Password);
+        await plan.ApplyAsync();
         return ["password set"];
     }
 
@@ -93,60 +88,54 @@ internal static class UsersApplyCommand
 /// <summary>The desired state of a user in a <c>users apply</c> file. A null password leaves the user's credentials unchanged.</summary>
 internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<Acl> Acls)
 {
+    public const string Example =
+        """[{"name": "shop", "passwordFile": "shop.txt", "acls": [{"resource": "topic/shop.", "prefix": true, """
+        + "\"operations\": [\"read\"], \"deny\": false, \"host\": \"*\"}]}]";
+
     /// <summary>
     /// Reads the users from a file, resolving relative paths against its directory. Throws <see cref="LogctlException"/> if the file is
     /// unreadable or invalid.
     /// </summary>
     public static IReadOnlyList<WantedUser> Read(FileInfo file)
     {
-        try
+        var users = new List<WantedUser>();
+        foreach (var entry in JsonFile.ReadList($"{file}", FileJson.Default.ListUserEntry, Example))
         {
-            using var content = JsonDocument.Parse(TextFile.Read(file.FullName));
-            var users = content.RootElement.EnumerateArray().Select(user => Parse(user, file.DirectoryName!)).ToList();
-            var twice = users.CountBy(user => user.Name, StringComparer.Ordinal).FirstOrDefault(name => name.Value > 1).Key;
-            return twice is null ? users : throw new FormatException($"it lists {twice} twice.");
+            try
+            {
+                users.Add(Parse(entry, file.DirectoryName!));
+            }
+            catch (Exception e) when (e is IOException or FormatException or WrongCommandLineException)
+            {
+                throw new LogctlException($"{file}, at $[{users.Count}]: {e.Message}");
+            }
         }
-        catch (IOException e)
-        {
-            throw new LogctlException($"Cannot apply {file}: {e.Message}");
-        }
-        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException or WrongCommandLineException)
-        {
-            throw new LogctlException($"{file} is not a valid users file: {e.Message}");
-        }
+
+        var twice = users.CountBy(user => user.Name, StringComparer.Ordinal).FirstOrDefault(name => name.Value > 1).Key;
+        return twice is null ? users : throw new LogctlException($"{file} lists {twice} twice.");
     }
 
-    private static WantedUser Parse(JsonElement user, string directory)
+    private static WantedUser Parse(UserEntry user, string directory)
     {
-        var field = FieldsOf(user, "a user", "name", "passwordFile", "acls");
-        if (field("name")?.GetString() is not { Length: > 0 } name)
+        if (user.Name is not { Length: > 0 } name)
             throw new FormatException("a user has no name.");
-        var password = field("passwordFile")?.GetString() is { } path ? NewPassword.ReadFile(Path.Combine(directory, path)) : null;
-        return new(name, password, field("acls")?.EnumerateArray().SelectMany(acl => ParseAcls(acl, name)).ToList() ?? []);
+        var password = user.PasswordFile is { } path ? NewPassword.ReadFile(Path.Combine(directory, path)) : null;
+        return new(name, password, user.Acls?.SelectMany(acl => ParseAcls(acl, name)).ToList() ?? []);
     }
 
-    private static IEnumerable<Acl> ParseAcls(JsonElement acl, string user)
+    private static IEnumerable<Acl> ParseAcls(AclEntry? acl, string user)
     {
-        var field = FieldsOf(acl, "an ACL", "resource", "prefix", "operations", "deny", "host");
-        if (field("resource")?.GetString() is not { } typed || field("operations") is not { } operations)
+        if (acl is not { Resource: { } typed, Operations: { } operations })
             throw new FormatException($"an ACL of {user} lacks its resource or its operations.");
         var (resource, pattern) = AclArguments.ParseResource(typed);
-        if (field("prefix")?.GetBoolean() == true && resource.Name != Acl.Wildcard)
+        if (acl.Prefix == true && resource.Name != Acl.Wildcard)
             pattern = PatternType.Prefixed;
-        var host = field("host")?.GetString() ?? Acl.Wildcard;
+        var host = acl.Host ?? Acl.Wildcard;
         if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
             throw new FormatException($"the host {host} is not an IP address.");
-        var permission = field("deny")?.GetBoolean() == true ? PermissionType.Deny : PermissionType.Allow;
-        return from word in operations.EnumerateArray()
-            let operation = AclArguments.Parse<AclOperation>(word.ToString(), "operation")
+        var permission = acl.Deny == true ? PermissionType.Deny : PermissionType.Allow;
+        return from word in operations
+            let operation = AclArguments.Parse<AclOperation>(word ?? "null", "operation")
             select new Acl(resource.Type, resource.Name, pattern, $"{Principal.User(user)}", host, operation, permission);
-    }
-
-    /// <summary>Returns a lookup for an object's fields. Rejects unknown fields, because a misspelled "deny" would allow access.</summary>
-    private static Func<string, JsonElement?> FieldsOf(JsonElement item, string kind, params string[] known)
-    {
-        if (item.EnumerateObject().Select(field => field.Name).Except(known, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
-            throw new FormatException($"{kind} has {string.Join(", ", known)}, but no {unknown}.");
-        return name => item.TryGetProperty(name, out var value) && value.ValueKind != JsonValueKind.Null ? value : null;
     }
 }

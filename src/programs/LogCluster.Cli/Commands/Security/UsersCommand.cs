@@ -45,7 +45,7 @@ internal static class UsersCommand
         {
             var user = context.Get(name);
             var change = new UserChange(context.Admin, user);
-            await change.CheckAsync(isNew);
+            await change.PlanAsync(isNew);
             if (context.OnlyPreviews($"{(isNew ? "create" : "change the password of")} user {user}"))
                 return;
             var password = source.Read(context);

@@ -130,7 +130,7 @@ internal static class ConfigAlterCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var resource = ResourceArgument.Create();
-        var changes = new ConfigChangeOptions();
+        var (changes, execute) = (new ConfigChangeOptions(), ExecuteOption.CreateForDeletions());
 
         return new LogctlCommand(
             "alter",
@@ -145,13 +145,17 @@ internal static class ConfigAlterCommand
             changes.Unset,
             changes.Append,
             changes.Subtract,
+            execute,
         }.WithChange(common, async context =>
         {
             var name = ResourceArgument.Parse(context.Get(resource));
             var wanted = changes.Read(context);
             if (wanted.Count == 0)
                 throw new WrongCommandLineException("Specify a change: --set, --unset, --append or --subtract.");
-            await ConfigChangeOptions.ApplyAsync(context, await context.Queues.ResourceAsync(name), wanted);
+            name = await context.Queues.ResourceAsync(name);
+            var plan = await ConfigChangeOptions.PlanAsync(context, execute, name, wanted);
+            await ConfigChangeOptions.RunAsync(context, name, plan, ExecuteOption.Applies(context, execute, plan.Warnings));
+            ExecuteOption.Conclude(context, execute, plan.Warnings);
         });
     }
 }

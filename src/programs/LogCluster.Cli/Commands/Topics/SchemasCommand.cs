@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Registry;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -147,11 +148,12 @@ internal static class SchemasCommand
         return command.WithChange(common, async context =>
         {
             var (name, source) = (context.Get(subject), file.Read(context));
-            if (context.IsDryRun && await context.Admin.Registry.CheckAsync(name, source) is [var conflict, ..])
+            var change = new SchemaChange(context.Admin);
+            if (context.IsDryRun && (await change.PlanRegistrationAsync(name, source)).Conflicts is [var conflict, ..])
                 throw new LogctlException(conflict);
             if (context.OnlyPreviews($"register the schema for {name}"))
                 return;
-            var version = await context.Admin.Registry.RegisterAsync(name, source);
+            var version = await change.RegisterAsync(name, source);
             using var rows = context.Rows("subject", "version", "id");
             rows.Write(version.Subject, version.Version, version.Id);
         });
@@ -174,8 +176,13 @@ internal static class SchemasCommand
         }.WithChange(common, async context =>
         {
             var name = context.Get(subject);
-            if (context.Get(level) is { } wanted && !context.OnlyPreviews($"set the level to {wanted}"))
-                await context.Admin.Registry.SetLevelAsync(name, wanted);
+            if (context.Get(level) is { } wanted)
+            {
+                var plan = await new SchemaChange(context.Admin).PlanLevelAsync(name, wanted);
+                if (!context.OnlyPreviews($"set the level to {wanted}"))
+                    await plan.ApplyAsync();
+            }
+
             var inForce = await context.Admin.Registry.LevelAsync(name);
             using var rows = context.Rows("subject", "level");
             rows.Write(name, inForce);
@@ -205,24 +212,15 @@ internal static class SchemasCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var (registry, name, only, isPermanent) = (
-                context.Admin.Registry,
-                context.Get(subject),
-                context.Get(version),
-                context.Get(permanent)
-            );
-            var numbers = (await registry.VersionsAsync(name, isPermanent)).FindAll(number => (only ?? number) == number);
-            if (numbers is [])
-                throw new LogctlException($"{name} has no version {only}.");
+            var (name, isPermanent) = (context.Get(subject), context.Get(permanent));
+            var (numbers, plan) = await new SchemaChange(context.Admin).PlanDeletionAsync(name, context.Get(version), isPermanent);
             if (context.Get(execute))
-                await registry.DeleteAsync(name, only, isPermanent);
+                await plan.ApplyAsync();
             using (var rows = context.Rows("subject", "version", "action"))
                 numbers.ForEach(number =>
                     rows.Write(name, number, ExecuteOption.Action(context, execute, isPermanent ? "delete permanently" : "delete"))
                 );
-            if (!isPermanent && !context.Get(execute))
-                await CommandContext.Errors.WriteLineAsync("Topics with schema validation then reject records that use these versions.");
-            ExecuteOption.Remind(context, execute);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 

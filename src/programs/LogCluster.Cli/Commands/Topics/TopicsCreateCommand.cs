@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Configs;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Moves;
@@ -47,7 +48,8 @@ internal static class TopicsCreateCommand
                 NamedValues.ParseSettings("--config", context.Get(configs)),
                 assigned
             );
-            var outcomes = await context.Admin.Topics.CreateAsync(context.Get(names), layout, context.IsDryRun);
+            var creation = new TopicCreation(context.Admin, context.Get(names), layout);
+            var outcomes = await (context.IsDryRun ? creation.PlanAsync() : creation.ApplyAsync());
             outcomes.RemoveAll(topic => topic.Error == ErrorCode.TopicAlreadyExists && context.Get(ifAbsent));
             using var rows = context.Rows("topic", "partitions", "replicas", "id");
             return TopicsCommand.Show(outcomes, topic =>
@@ -73,6 +75,7 @@ internal static class TopicsAlterCommand
             "-r"
         );
         var moves = new MoveOptions();
+        moves.Execute.Description = "Required if the change deletes existing records or removes replicas.";
         var ifExists = IfExistsOption.Create();
         var command = new LogctlCommand(
             "alter",
@@ -104,7 +107,7 @@ internal static class TopicsAlterCommand
                 throw new WrongCommandLineException("The replication factor must be at least 1.");
             if (context.Get(replicas) is null && moves.Read(context) is { BytesPerSecond: not null } or { WaitTimeout: not null })
                 throw new WrongCommandLineException("--throttle and --wait apply only with --replicas.");
-            var found = new SortedSet<string>(StringComparer.Ordinal);
+            var plans = new List<(string Topic, ChangePlan? Growth, SettingsPlan? Settings)>();
             foreach (
                 var name in (
                     await TypedPattern.FindTopicsAsync(context.Admin, [context.Get(typed)], context.Get(ifExists))
@@ -117,22 +120,47 @@ internal static class TopicsAlterCommand
                     return;
                 }
 
-                if (context.Get(partitions) is { } count)
-                {
-                    var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
-                    await context.Admin.Topics.AddPartitionsAsync(name, count, assigned, context.IsDryRun);
-                    context.OnlyPreviews($"give topic {name} {Plural.Of(count, "partition")}");
-                }
-
-                if (configs.Count > 0)
-                    await ConfigChangeOptions.ApplyAsync(context, ResourceName.Topic(name), configs);
-                found.Add(name);
+                var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
+                plans.Add(
+                    (
+                        name,
+                        context.Get(partitions) is { } count
+                            ? await new PartitionAddition(context.Admin, name).PlanAsync(count, assigned)
+                            : null,
+                        configs.Count > 0
+                            ? await ConfigChangeOptions.PlanAsync(context, moves.Execute, ResourceName.Topic(name), configs)
+                            : null
+                    )
+                );
             }
 
-            if (context.Get(replicas) is { } factor)
-                await ReplicationFactorChange.RunAsync(context, moves, found, factor);
-            else if (context.IsDryRun)
-                LogctlCommand.NoteDryRun();
+            var warnings = plans.SelectMany(plan => plan.Settings?.Warnings ?? []).ToList();
+            var applies = ExecuteOption.Applies(context, moves.Execute, warnings);
+            foreach (var (name, growth, settings) in plans)
+            {
+                if (growth is not null && applies)
+                    await growth.ApplyAsync();
+                else if (growth is not null)
+                    context.Preview($"give topic {name} {Plural.Of(context.Get(partitions), "partition")}");
+                if (settings is not null)
+                    await ConfigChangeOptions.RunAsync(context, ResourceName.Topic(name), settings, applies);
+            }
+
+            warnings.AddRange(applies ? [] : plans.SelectMany(plan => plan.Growth?.Warnings ?? []).Distinct());
+            if (context.Get(replicas) is { } factor && (applies || context.IsDryRun))
+            {
+                context.Warn(warnings);
+                await ReplicationFactorChange.RunAsync(
+                    context,
+                    moves,
+                    plans.Select(plan => plan.Topic).ToHashSet(StringComparer.Ordinal),
+                    factor
+                );
+            }
+            else
+            {
+                ExecuteOption.Conclude(context, moves.Execute, warnings);
+            }
         });
     }
 }

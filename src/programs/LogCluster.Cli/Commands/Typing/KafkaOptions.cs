@@ -74,6 +74,7 @@ internal static class KafkaOptions
         ("--verbose", "--members", false),
         ("--all-groups", "--members", false),
         ("--all-groups", "--total", false),
+        ("--all-partitions", "--text", false),
         ("--timeout-ms", "--follow", true),
         ("--sync", "--acks", false),
         ("--exclude-internal-topics", "--time", false),
@@ -94,7 +95,8 @@ internal static class KafkaOptions
     /// Returns whether a Kafka script applies this action without <c>--execute</c>. Existing scripts rely on that, so logctl must not
     /// merely preview it.
     /// </summary>
-    public static bool ExecutesAtOnce(string action) => action is "--delete" or "--delete-offsets" or "--election-type";
+    public static bool ExecutesAtOnce(string action) =>
+        action is "--delete" or "--delete-offsets" or "--election-type" or "--add-config" or "--add-config-file" or "--delete-config";
 
     /// <summary>Returns the Kafka and rpk option names that a command accepts, for spelling suggestions.</summary>
     public static IEnumerable<string> NamesFor(Command command) =>

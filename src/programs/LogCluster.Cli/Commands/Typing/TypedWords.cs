@@ -61,7 +61,7 @@ internal static class TypedWords
         }
 
         if (OptionOf(command, "--execute") is not null)
-            AddExecute(words: typed, rest);
+            AddExecute([.. typed.TakeWhile(word => word != EndOfOptions)], rest);
         return [.. path, .. arguments, .. rest, .. afterOptions];
     }
 

@@ -3,6 +3,7 @@ import {
   ArrowLeftRightIcon,
   BoxesIcon,
   BracesIcon,
+  CopyIcon,
   GaugeIcon,
   InboxIcon,
   KeyRoundIcon,
@@ -29,6 +30,7 @@ import { Overview } from "./pages/Overview";
 import { Queue } from "./pages/Queue";
 import { Queues } from "./pages/Queues";
 import { RemedyDialog } from "./pages/Remedies";
+import { Standby } from "./pages/Standby";
 import { Subject, Subjects } from "./pages/Subjects";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
@@ -48,6 +50,7 @@ const sections = [
   ["/vhosts", "Virtual hosts", BoxesIcon],
   ["/schemas", "Schemas", BracesIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
+  ["/standby", "Standby", CopyIcon],
   ["/access", "Access", KeyRoundIcon],
 ] as const;
 
@@ -137,6 +140,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
             <Subject name={group} />
           </Route>
           <Route path="/transactions" component={Transactions} />
+          <Route path="/standby" component={Standby} />
           <Route path="/access" component={Access} />
           <Route>
             <Page title="Not found">

@@ -17,8 +17,10 @@ export const refreshMs = 3000;
 /** For views that cost the cluster more. */
 export const slowRefreshMs = 20_000;
 
+export const cachedSession = () => queries.getQueryData<Schemas["LoginState"]>(["session"]);
+
 /** The server enforces it. The pages only leave out the buttons. */
-export const isReadOnly = () => queries.getQueryData<Schemas["LoginState"]>(["session"])?.isReadOnly;
+export const isReadOnly = () => cachedSession()?.isReadOnly;
 
 /** The user lacks a permission. */
 export class Denial extends Error {}

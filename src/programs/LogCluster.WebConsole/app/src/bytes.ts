@@ -2,6 +2,22 @@ export const bytesOf = (base64: string) => Uint8Array.from(atob(base64), (letter
 export const textOf = (base64: string | null) => new TextDecoder().decode(bytesOf(base64 ?? ""));
 export const base64Of = (text: string) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 
+export const encodings = { text: "Text", hex: "Hex", base64: "Base64" };
+
+/** Converts the content of a field to Base64. Throws if it is not in that encoding. */
+export function decodeField(label: string, typed: string, encoding: string) {
+  if (encoding === "text") return base64Of(typed);
+  const digits = typed.replace(/\s/g, "");
+  if (encoding === "hex" && !/[^0-9a-f]/i.test(digits) && digits.length % 2 === 0)
+    return btoa(digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16))));
+  if (encoding === "hex") throw new Error(`The ${label} is not hexadecimal. Write two digits for each byte, such as 00 ff.`);
+  try {
+    return btoa(atob(digits));
+  } catch {
+    throw new Error(`The ${label} is not Base64. Write it like AP8=, or choose another encoding.`);
+  }
+}
+
 /** False for bytes that would not survive a text field. */
 export const isText = (base64: string | null) => base64Of(textOf(base64)) === (base64 ?? "") && !/[^\P{Cc}\n\t]/u.test(textOf(base64));
 

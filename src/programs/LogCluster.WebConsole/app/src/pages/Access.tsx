@@ -6,9 +6,10 @@ import { onCluster } from "../permissions";
 import { AmqpResources, isAboutUsers, tabsOf, useAmqpKinds } from "./AmqpResources";
 import { Users } from "./Users";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field, type Fields, Select, Tabs } from "../parts/inputs";
 import { Badge, Live, Notice, Page } from "../parts/layout";
+import { Planned, PlannedForm } from "../parts/plans";
 
 type Acl = Schemas["Acl"];
 
@@ -37,8 +38,7 @@ const quotaKeys: Record<string, string> = {
   transactional_id_limit: "Tenant transactional ids",
 };
 
-const ruleOf = ({ permission, operation, type, name, pattern, host }: Acl) =>
-  `${permission} ${operation} on ${type} ${name}${pattern === "Prefixed" ? "*" : ""} from ${host === "*" ? "any host" : host}`;
+const matchOf = ({ pattern, name }: Acl) => (pattern === "Prefixed" ? "Prefix" : name === "*" ? "All" : "Exact");
 
 export function Access() {
   const tab = useParameter("tab", "users");
@@ -66,14 +66,15 @@ function Acls() {
     return <p className="empty">Authorization is disabled. To enable ACLs, set authorizer.class.name on the nodes.</p>;
   const deletion = (acl: Acl) => (
     <Opener label="Delete" title="Delete an ACL" kind="danger" requires={[onCluster("Alter")]}>
-      <Change
+      <Planned
         verb="Delete ACL"
-        preview={() => ({ subject: `ACL of ${acl.principal}`, now: ruleOf(acl), after: null })}
         confirm={acl.principal}
-        send={() => api.POST("/api/acls/deletions", { body: acl })}
+        inputs={[acl]}
+        plan={(signal) => api.POST("/api/acls/deletion-preview", { body: acl, signal })}
+        apply={() => api.POST("/api/acls/deletions", { body: acl })}
       >
         <Notice tone="warn">This takes effect immediately, including for open connections.</Notice>
-      </Change>
+      </Planned>
     </Opener>
   );
   return (
@@ -95,6 +96,7 @@ function Acls() {
             ["Permission", (acl) => <Badge tone={acl.permission === "Allow" ? "good" : "bad"}>{acl.permission}</Badge>],
             ["Operation", (acl) => asWords(acl.operation)],
             ["Resource", (acl) => acl.resources, "code"],
+            ["Match", matchOf],
             ["Host", (acl) => acl.host],
             ["Change", deletion, "action"],
           ]}
@@ -116,12 +118,12 @@ export function AddAcl() {
       host: field("host"),
     }) as Acl;
   return (
-    <Change
+    <PlannedForm
       verb="Add"
-      preview={(field) => ({ subject: `ACL of ${aclOf(field).principal}`, now: null, after: ruleOf(aclOf(field)) })}
-      send={(field) => api.POST("/api/acls", { body: aclOf(field) })}
+      plan={(field, signal) => api.POST("/api/acls/preview", { body: aclOf(field), signal })}
+      apply={(field) => api.POST("/api/acls", { body: aclOf(field) })}
     >
-      <Field label="User" name="user" required hint="* matches all users." />
+      <Field label="User" name="user" required hint="The name, without User:. * matches all users." />
       <div className="pair">
         <Select label="Permission" name="permission" options={["Allow", "Deny"]} />
         <Select label="Operation" name="operation" options={operations} />
@@ -130,7 +132,7 @@ export function AddAcl() {
         <Field label="Name" name="name" />
         <Field label="Host" name="host" defaultValue="*" required />
       </div>
-    </Change>
+    </PlannedForm>
   );
 }
 
@@ -139,13 +141,14 @@ function Quotas() {
   const shown = (name: string | null) => (name === "" ? "*" : name);
   const removal = (quota: Schemas["QuotaRow"]) => (
     <Opener label="Remove" title="Remove a quota" requires={[onCluster("AlterConfigs")]}>
-      <Change
+      <Planned
         verb="Remove"
-        preview={() => ({ subject: quotaKeys[quota.key] ?? quota.key, now: asCount(quota.rate), after: null })}
-        send={() => api.POST("/api/quotas", { body: { ...quota, rate: null } })}
+        inputs={[quota]}
+        plan={(signal) => api.POST("/api/quotas/preview", { body: { ...quota, rate: null }, signal })}
+        apply={() => api.POST("/api/quotas", { body: { ...quota, rate: null } })}
       >
         <p>The default quota then applies, if there is one.</p>
-      </Change>
+      </Planned>
     </Opener>
   );
   return (
@@ -154,7 +157,7 @@ function Quotas() {
         <Table
           label="Quotas"
           search="Search quotas"
-          actions={<SetQuota quotas={quotas} />}
+          actions={<SetQuota />}
           rows={quotas}
           keyOf={(quota) => JSON.stringify(quota)}
           empty="No quotas."
@@ -172,7 +175,7 @@ function Quotas() {
   );
 }
 
-function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
+function SetQuota() {
   const nameOf = (text: string) => (text === "*" ? "" : text || null);
   const quotaOf = (field: Fields) => ({
     user: nameOf(field("user")),
@@ -181,17 +184,12 @@ function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
     key: field("key"),
     rate: Number(field("rate")),
   });
-  const differenceOf = ({ user, clientId, ip, key, rate }: Schemas["QuotaRow"]) => ({
-    subject: quotaKeys[key]!,
-    now: asCount(quotas.find((old) => old.user === user && old.clientId === clientId && old.ip === ip && old.key === key)?.rate),
-    after: asCount(rate),
-  });
   return (
     <Opener label="Set quota" kind="primary" requires={[onCluster("AlterConfigs")]}>
-      <Change
+      <PlannedForm
         verb="Save"
-        preview={(field) => differenceOf(quotaOf(field))}
-        send={(field) => api.POST("/api/quotas", { body: quotaOf(field) })}
+        plan={(field, signal) => api.POST("/api/quotas/preview", { body: quotaOf(field), signal })}
+        apply={(field) => api.POST("/api/quotas", { body: quotaOf(field) })}
       >
         <p className="muted">
           Specify a user, a client id or both. For a connection quota, specify an IP address. * sets the default quota.
@@ -203,7 +201,7 @@ function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
           <Field label="Limit per broker" name="rate" type="number" min={0} step="any" required />
           <Field label="Address" name="ip" />
         </div>
-      </Change>
+      </PlannedForm>
     </Opener>
   );
 }

@@ -4,10 +4,10 @@ import { visible } from "../bytes";
 import { asAdministrator, asPolicymaker, inVirtualHost, onExchange, onQueue } from "../permissions";
 import { Table } from "../parts/Table";
 import { type Column } from "../parts/columns";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field, type Fields, Select } from "../parts/inputs";
 import { Live } from "../parts/layout";
-import { Planned } from "../parts/plans";
+import { Planned, PlannedForm } from "../parts/plans";
 
 type Kind = Schemas["AmqpKind"];
 type Values = Record<string, string>;
@@ -117,11 +117,17 @@ export function AmqpForm({ kind, former }: { kind: Kind; former?: Values }) {
   const hosts = useHostNames();
   const vhost = useParameter("vhost") || "/";
   const initial: Values = former ?? { vhost };
-  const valuesOf = (field: Fields) => Object.fromEntries(kind.fields.map(({ name }) => [name, field(name)]));
+  const params = { path: { kind: kind.id } };
+  const bodyOf = (field: Fields) => ({ values: Object.fromEntries(kind.fields.map(({ name }) => [name, field(name)])), former });
+  const withoutPassword = (field: Fields) => bodyOf((name) => (name === "password" ? "" : field(name)));
   return (
-    <Change
+    // The preview must include the virtual host, whose options may arrive later.
+    <PlannedForm
+      key={Number(kind.fields[0]!.name === "vhost" && hosts.length > 0)}
       verb="Save"
-      send={(field) => api.POST("/api/amqp/{kind}", { params: { path: { kind: kind.id } }, body: { values: valuesOf(field), former } })}
+      confirmIfWarned={(field) => field("name") || field("destination")}
+      plan={(field, signal) => api.POST("/api/amqp/{kind}/preview", { params, body: withoutPassword(field), signal })}
+      apply={(field) => api.POST("/api/amqp/{kind}", { params, body: bodyOf(field) })}
     >
       {kind.fields.map(({ name, label, help, type, default: usual, isKey, choices }) => {
         const input = { name, label, defaultValue: initial[name] ?? usual ?? "" };
@@ -132,7 +138,7 @@ export function AmqpForm({ kind, former }: { kind: Kind; former?: Values }) {
           return <Field key={name} {...input} type="password" autoComplete="new-password" required={!former} hint={former && help} />;
         return <Field key={name} {...input} required={usual === null} hint={isKey && usual === null ? undefined : help} />;
       })}
-    </Change>
+    </PlannedForm>
   );
 }
 

@@ -1,14 +1,12 @@
 import { Link } from "wouter";
 import { topicPath } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
-import { visible } from "../bytes";
 import { asDuration, asSize, positionOf } from "../format";
 import { onCluster } from "../permissions";
 import { ActionButton } from "./Remedies";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field } from "../parts/inputs";
-import { Notice } from "../parts/layout";
 import { Planned, PreviewStep } from "../parts/plans";
 
 export const useBackup = () => useLive(["backup"], () => api.GET("/api/backup"), slowRefreshMs).data?.data;
@@ -19,25 +17,8 @@ const pageRows = 10;
 export function BackupTopics({ deleted, paused }: Schemas["BackupView"]) {
   return (
     <>
-      {deleted.length > 0 && (
-        <Table
-          label="Deleted topics"
-          rows={deleted}
-          pageRows={pageRows}
-          keyOf={(row) => row.id}
-          columns={[
-            ["Deleted topic", (row) => row.name, "prose"],
-            ["Size", (row) => row.bytes, asSize],
-            ["Backup age", (row) => row.ageSeconds, asDuration],
-            [
-              "Restore",
-              (row) =>
-                row.queue ? <code>logctl restore queue {visible(row.queue)}</code> : <RestoreTopic label="Restore" deleted={row} />,
-              "action",
-            ],
-          ]}
-        />
-      )}
+      <Restorable label="Deleted topics" title="Deleted topic" rows={deleted.filter((row) => !row.isNameInUse)} />
+      <Restorable label="Earlier topics" title="Earlier topic with a reused name" rows={deleted.filter((row) => row.isNameInUse)} />
       {paused.length > 0 && (
         <Table
           label="Restored topics"
@@ -51,6 +32,25 @@ export function BackupTopics({ deleted, paused }: Schemas["BackupView"]) {
         />
       )}
     </>
+  );
+}
+
+function Restorable({ label, title, rows }: { label: string; title: string; rows: Schemas["DeletedTopicRow"][] }) {
+  return (
+    rows.length > 0 && (
+      <Table
+        label={label}
+        rows={rows}
+        pageRows={pageRows}
+        keyOf={(row) => row.id}
+        columns={[
+          [title, (row) => row.name, "prose"],
+          ["Size", (row) => row.bytes, asSize],
+          ["Backup age", (row) => row.ageSeconds, asDuration],
+          ["Restore", (row) => (row.command ? <code>{row.command}</code> : <RestoreTopic label="Restore" deleted={row} />), "action"],
+        ]}
+      />
+    )
   );
 }
 
@@ -90,12 +90,13 @@ function Restore({ at, ...names }: { topic: string; newName: string; at: string 
 function ResumeRetention({ topic }: { topic: string }) {
   return (
     <Opener label="Resume retention" title={`Resume retention for ${topic}`} requires={[onCluster("Alter")]}>
-      <Change verb="Resume" confirm={topic} send={() => api.POST("/api/restore/resumption", { params: { query: { topic } } })}>
-        <Notice tone="warn">
-          Records beyond the topic's retention limits, and messages whose TTL has expired, are deleted immediately. Let the consumers catch
-          up first.
-        </Notice>
-      </Change>
+      <Planned
+        verb="Resume"
+        confirm={topic}
+        inputs={[topic]}
+        plan={(signal) => api.GET("/api/restore/resumption", { params: { query: { topic } }, signal })}
+        apply={() => api.POST("/api/restore/resumption", { params: { query: { topic } } })}
+      />
     </Opener>
   );
 }

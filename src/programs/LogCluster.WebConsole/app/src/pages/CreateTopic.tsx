@@ -1,27 +1,19 @@
 import { api } from "../api";
-import { plural } from "../format";
-import { Change } from "../parts/dialogs";
 import { Field, type Fields, Lines, numberOf, pairsOf } from "../parts/inputs";
+import { PlannedForm } from "../parts/plans";
 
 export function CreateTopic({ name, config }: { name?: string; config?: string }) {
-  const send = (field: Fields) =>
-    api.POST("/api/topics", {
-      body: {
-        name: field("name"),
-        partitions: numberOf(field("partitions")),
-        replicas: numberOf(field("replicas")),
-        config: Object.fromEntries(pairsOf(field("config"))),
-      },
-    });
+  const bodyOf = (field: Fields) => ({
+    name: field("name"),
+    partitions: numberOf(field("partitions")),
+    replicas: numberOf(field("replicas")),
+    config: Object.fromEntries(pairsOf(field("config"))),
+  });
   return (
-    <Change
+    <PlannedForm
       verb="Create"
-      send={send}
-      preview={(field) => ({
-        subject: `Topic ${field("name")}`,
-        now: null,
-        after: `${countOf(field("partitions"), "partition")}, ${countOf(field("replicas"), "replica")}`,
-      })}
+      plan={(field, signal) => api.POST("/api/topic-preview", { body: bodyOf(field), signal })}
+      apply={(field) => api.POST("/api/topics", { body: bodyOf(field) })}
     >
       <Field label="Name" name="name" defaultValue={name} required />
       <Field
@@ -47,8 +39,6 @@ export function CreateTopic({ name, config }: { name?: string; config?: string }
         placeholder="retention.ms=7d"
         hint="One per line. The topic's Settings tab describes every setting."
       />
-    </Change>
+    </PlannedForm>
   );
 }
-
-const countOf = (typed: string, noun: string) => (typed ? plural(Number(typed), noun) : `default ${noun}s`);

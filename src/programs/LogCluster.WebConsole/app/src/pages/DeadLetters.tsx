@@ -1,4 +1,4 @@
-import { useState } from "react";
+import { useEffect, useRef, useState } from "react";
 import { Link } from "wouter";
 import { groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
@@ -48,7 +48,7 @@ export function DeadLetters() {
                     Browse its messages
                   </Link>
                 </div>
-                <Reasons topic={topic} />
+                <Reasons key={topic} topic={topic} />
               </>
             );
           }}
@@ -58,10 +58,25 @@ export function DeadLetters() {
   );
 }
 
+/** Counts again only when the offsets of the topic have changed, because counting reads all of it. */
+function useCounts(topic: string) {
+  const params = { path: { topic } };
+  const details = useLive(["topic", topic], () => api.GET("/api/topics/{topic}", { params }));
+  const offsets = details.data?.data?.partitions.map((row) => [row.startOffset, row.endOffset]).join();
+  const countedAt = useRef(offsets);
+  const counts = useOnce(["dead letters", topic], (signal) => {
+    countedAt.current = offsets;
+    return api.GET("/api/dead-letters/{topic}", { params, signal });
+  });
+  const { isFetching, refetch } = counts;
+  useEffect(() => {
+    if (!isFetching && offsets !== countedAt.current) void refetch();
+  }, [isFetching, offsets, refetch]);
+  return counts;
+}
+
 function Reasons({ topic }: { topic: string }) {
-  const counts = useOnce(["dead letters", topic], (signal) =>
-    api.GET("/api/dead-letters/{topic}", { params: { path: { topic } }, signal }),
-  );
+  const counts = useCounts(topic);
   return (
     <Loaded query={counts}>
       {(rows) => (

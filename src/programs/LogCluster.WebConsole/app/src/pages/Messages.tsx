@@ -1,7 +1,7 @@
 import { PauseIcon, PlayIcon } from "lucide-react";
 import { useState } from "react";
 import { setParameters, topicPath, useParameter } from "../address";
-import { type Schemas } from "../api";
+import { type Schemas, api, bodyOf } from "../api";
 import { textOf } from "../bytes";
 import { asSize, asTime, plural, positionOf } from "../format";
 import { onTopic } from "../permissions";
@@ -15,7 +15,9 @@ import { PositionField } from "../parts/plans";
 
 const places = { anywhere: "Anywhere", key: "Exact key", id: "Message id", header: "Header: name=value", field: "JSON: path=value" };
 
-export function Messages({ topic }: { topic: string }) {
+type Props = { topic: string; partitions: Schemas["PartitionRow"][] };
+
+export function Messages({ topic, partitions }: Props) {
   const [runs, setRuns] = useState(0);
   const follows = useParameter("follow") !== "";
   const [partition, offset] = useParameter("record").split(":").map(Number);
@@ -52,13 +54,13 @@ export function Messages({ topic }: { topic: string }) {
           {follows ? <PauseIcon size={14} /> : <PlayIcon size={14} />}Follow
         </button>
       </form>
-      <Found key={JSON.stringify([query, runs])} topic={topic} query={query} follows={follows} />
+      <Found key={JSON.stringify([query, runs])} topic={topic} partitions={partitions} query={query} follows={follows} />
       {offset !== undefined && <RecordDialog key={`${partition}:${offset}`} path={{ topic, partition: partition!, offset }} />}
     </>
   );
 }
 
-function Found({ topic, query, follows }: { topic: string; query: Schemas["RecordQuery"]; follows: boolean }) {
+function Found({ topic, partitions, query, follows }: Props & { query: Schemas["RecordQuery"]; follows: boolean }) {
   const { records, readCount, leftCount, missing, error, isReading, wentBack, setTurn } = useRecords(topic, query, follows);
   const direction = query.from && !follows ? 1 : -1;
   const searched = query.text ? `Searched ${plural(readCount, "record")}.` : "";
@@ -68,7 +70,11 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
       : wentBack
         ? "This is the start of the log."
         : "";
-  const rows = records.toSorted((a, b) => direction * (a.timestampMs - b.timestampMs || a.offset - b.offset));
+  // A trim or retention may have deleted records since they were read.
+  const starts = new Map(partitions.map((row) => [row.partition, row.startOffset]));
+  const rows = records
+    .filter((record) => record.offset >= (starts.get(record.partition) ?? 0))
+    .toSorted((a, b) => direction * (a.timestampMs - b.timestampMs || a.offset - b.offset));
   return (
     <>
       <Failure error={error} />
@@ -133,10 +139,24 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
 function Export({ topic, query: { text = "", partition, ...query } }: { topic: string; query: Schemas["RecordQuery"] }) {
   const [from, setFrom] = useState(query.from || "earliest");
   const [count, setCount] = useState("");
+  const [error, setError] = useState<Error | null>(null);
   const values = { from: positionOf(from), text, place: query.in ?? "", partition: `${partition ?? ""}`, count };
-  const search = new URLSearchParams(Object.entries(values).filter(([, value]) => value));
+  async function download() {
+    // A browser does not show why a download has failed, so the page first reads one record itself.
+    const params = { path: { topic }, query: { from: values.from, text, place: query.in, partition: partition ?? undefined, count: 1 } };
+    await bodyOf(api.GET("/api/topics/{topic}/export", { params, parseAs: "text" }));
+    const search = new URLSearchParams(Object.entries(values).filter(([, value]) => value));
+    Object.assign(document.createElement("a"), { href: `/api${topicPath(topic)}/export?${search}`, download: "" }).click();
+  }
   return (
-    <div className="stack">
+    <form
+      className="stack"
+      onSubmit={(event) => {
+        event.preventDefault();
+        setError(null);
+        download().catch(setError);
+      }}
+    >
       <p>
         The file contains the committed records{partition != null && ` of partition ${partition}`}
         {text && " that match your search"}, one on each line. <code>logctl produce --format jsonl</code> reads it.
@@ -150,12 +170,11 @@ function Export({ topic, query: { text = "", partition, ...query } }: { topic: s
         value={count}
         onChange={(event) => setCount(event.target.value)}
       />
+      <Failure error={error} />
       <div className="actions">
-        <button className="primary" onClick={() => location.assign(`/api${topicPath(topic)}/export?${search}`)}>
-          Download
-        </button>
+        <button className="primary">Download</button>
       </div>
-    </div>
+    </form>
   );
 }
 

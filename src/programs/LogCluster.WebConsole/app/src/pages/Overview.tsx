@@ -1,18 +1,17 @@
-import { type ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { Link } from "wouter";
 import { brokerPath, queuePath, setParameters, useParameter } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
-import { visible } from "../bytes";
-import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, sumOf, withTimes } from "../format";
+import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, sumOf } from "../format";
 import { BackupTopics, useBackup } from "./Backup";
 import { Remedies } from "./Remedies";
 import { useQueueNames } from "./queueNames";
 import { Chart, useSamples } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Toggles } from "../parts/inputs";
-import { Badge, Card, Figures, Live, Loaded, Notice, Page, Share, type Tone } from "../parts/layout";
+import { Badge, Card, Figures, Live, Loaded, Notice, Page, Share, type Tone, WithCommand } from "../parts/layout";
 
-const areasWithPages = ["groups", "queues", "exchanges", "transactions"];
+const areasWithPages = ["groups", "queues", "exchanges", "transactions", "standby"];
 
 export function Overview() {
   const minutes = useParameter("minutes", "15");
@@ -49,9 +48,10 @@ export function Overview() {
 
 function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
   const failed = checks.filter((check) => !check.isHealthy && !check.isDenied);
+  const standby = checks.find((check) => check.area === "standby");
   const findings = [
-    ...failed.map(({ area, details }) => ({ area, lines: details })),
-    ...checks.map(({ area, warnings }) => ({ area, lines: warnings })),
+    ...failed.map(({ area, details }) => ({ area, kind: "problem", lines: details })),
+    ...checks.map(({ area, warnings }) => ({ area, kind: "warning", lines: warnings })),
   ].filter(({ lines }) => lines.length > 0);
   const [tone, headline]: [Tone, string] =
     failed.length > 0
@@ -64,24 +64,48 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
   return (
     <Notice tone={tone}>
       <h2>{headline}</h2>
+      {standby?.isHealthy && standby.details[0]?.text && (
+        <p>
+          <Area name="standby" /> {standby.details[0].text}.
+        </p>
+      )}
       {checks[0]?.isHealthy && !failed.some((check) => check.area === "controllers") && <p>{checks[0].details[0]?.text}.</p>}
       {findings.length > 0 && (
         <ul>
-          {findings.map(({ area, lines }) =>
-            lines.slice(0, 5).map((line, index) => (
-              <li key={index}>
-                <Area name={line.remedies.some((remedy) => remedy.kind === "ShowQueue") ? "queues" : area} />{" "}
-                <WithCommand text={line.text} />
-                <Remedies of={line.remedies} />
-              </li>
-            )),
-          )}
+          {findings.map((area) => (
+            <Findings key={`${area.area} ${area.kind}`} {...area} />
+          ))}
         </ul>
       )}
       {failed.some((check) => check.area === "brokers") && (
         <p>Start the missing brokers, or check their logs to see why they stopped. They catch up automatically.</p>
       )}
     </Notice>
+  );
+}
+
+const findingsMax = 5;
+
+function Findings({ area, kind, lines }: { area: string; kind: string; lines: Schemas["FindingRow"][] }) {
+  const [showsAll, setShowsAll] = useState(false);
+  const shown = showsAll ? lines : lines.slice(0, findingsMax);
+  return (
+    <>
+      {shown.map((line, index) => (
+        <li key={index}>
+          <Area name={line.remedies.some((remedy) => remedy.kind === "ShowQueue") ? "queues" : area} /> <WithCommand text={line.text} />
+          <Remedies of={line.remedies} />
+        </li>
+      ))}
+      {shown.length < lines.length && (
+        <li>
+          <Area name={area} />{" "}
+          <button className="link" onClick={() => setShowsAll(true)}>
+            Show {plural(lines.length - shown.length, `more ${kind}`)}
+          </button>
+        </li>
+      )}
+    </>
   );
 }
 
@@ -148,16 +172,6 @@ function Backup() {
         <BackupTopics {...backup} />
       </Card>
     )
-  );
-}
-
-function WithCommand({ text }: { text: string }) {
-  const [sentence, command] = visible(withTimes(text)).split(/(?<=: )(logctl .*)/);
-  return (
-    <>
-      {sentence}
-      {command && <code>{command}</code>}
-    </>
   );
 }
 

@@ -2,7 +2,7 @@ import { Link } from "wouter";
 import { amqpExchangePath, groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { textOf, visible } from "../bytes";
-import { type Amount, asRate, asSize, asStatus, asTime, withTimes } from "../format";
+import { type Amount, asCount, asDuration, asRate, asSize, asStatus, asTime, withTimes } from "../format";
 import { onGroup, onQueue, onTopic } from "../permissions";
 import { CloseConnection, QueueActions, SkipMessage } from "./QueueActions";
 import { figures, toneOf } from "./Queues";
@@ -85,9 +85,13 @@ function Consumers({ queue }: Props) {
         empty={queue.figures.consumers ? "You lack permission to see the consumers' connections." : "No consumers."}
         rows={queue.consumers}
         pageRows={10}
+        keyOf={(row) => JSON.stringify([row.channel, row.id])}
         columns={[
           ["Consumer", (row) => visible(row.id), "code"],
+          ["Name", (row) => visible(row.name ?? "") || "–", "prose"],
           ["Client", (row) => visible(row.client) + (row.connection ? ` at ${row.connection.split(" ")[0]}` : "")],
+          ["Unacked", (row) => row.unacknowledged, asCount],
+          ["Oldest delivery", (row) => row.oldestDeliverySeconds, asDuration],
           ["Acknowledges", (row) => (row.acknowledges ? "yes" : "no")],
           ["Prefetch", (row) => (row.prefetch === 0 ? "no limit" : (row.prefetch ?? "–")), "number"],
           ["Selector", (row) => row.selector ?? "–"],

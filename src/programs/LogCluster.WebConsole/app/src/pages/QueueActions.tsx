@@ -9,7 +9,7 @@ import { useQueueNames } from "./queueNames";
 import { Table } from "../parts/Table";
 import { Change, Opener } from "../parts/dialogs";
 import { Field, type Fields, Lines, Select, pairsOf } from "../parts/inputs";
-import { Planned } from "../parts/plans";
+import { Planned, PlannedForm } from "../parts/plans";
 
 type Named = { name: string; vhost: string };
 
@@ -75,32 +75,25 @@ export function QueueActions({ queue: { name, vhost, group, topics, isHeld } }: 
 }
 
 export function CreateQueue() {
+  const bodyOf = (field: Fields) => ({
+    name: field("name"),
+    vhost: field("vhost") || null,
+    topic: field("topic") || null,
+    settings: Object.fromEntries(pairsOf(field("settings"))),
+    bindings: field("bindings").split("\n").filter(Boolean),
+  });
   return (
-    <Change
+    <PlannedForm
       verb="Create"
-      preview={(field) => ({
-        subject: `Queue ${field("name")}`,
-        now: null,
-        after: field("topic") ? `a share group on ${field("topic")}` : "an empty, durable queue",
-      })}
-      send={(field) =>
-        api.POST("/api/queues", {
-          body: {
-            name: field("name"),
-            vhost: field("vhost") || null,
-            topic: field("topic") || null,
-            settings: Object.fromEntries(pairsOf(field("settings"))),
-            bindings: field("bindings").split("\n").filter(Boolean),
-          },
-        })
-      }
+      plan={(field, signal) => api.POST("/api/queues/preview", { body: bodyOf(field), signal })}
+      apply={(field) => api.POST("/api/queues", { body: bodyOf(field) })}
     >
       <Field label="Name" name="name" required />
       <Field label="Virtual host" name="vhost" placeholder="/" />
       <Lines label="Bindings" name="bindings" placeholder="exchange:key" />
       <Lines label="Arguments" name="settings" placeholder="x-max-length=1000" hint="For a share group, its settings." />
       <Field label="Topic" name="topic" hint="With a topic, or in a cluster without AMQP, it becomes a share group." />
-    </Change>
+    </PlannedForm>
   );
 }
 

@@ -137,12 +137,11 @@ const decoded = (record: Schemas["RecordRow"]) => ({
   value: record.valueContent?.json ?? record.value,
 });
 
-const isEditable = ({ isWhole, key, value, headers }: Schemas["RecordRow"]) =>
+const isEditable = ({ isWhole, key, headers }: Schemas["RecordRow"]) =>
   isWhole &&
-  isText(value) &&
   key !== "" &&
   headers.every((header) => header.value !== null && /^[^=\s]+$/.test(header.name)) &&
-  [key, ...headers.map((header) => header.value)].every((line) => isText(line) && !textOf(line).includes("\n"));
+  headers.every(({ value }) => isText(value) && !textOf(value).includes("\n"));
 
 function Content({ title, base64, content }: { title: string; base64: string | null; content: Schemas["RecordRow"]["keyContent"] }) {
   const json = useMemo(() => indentedJson(textOf(content?.json ?? base64)), [base64, content]);

@@ -75,7 +75,7 @@ export function Topic({ topic }: { topic: string }) {
               value={tab}
             />
             <div className="card">
-              {tab === "messages" && <Messages topic={topic} />}
+              {tab === "messages" && <Messages topic={topic} partitions={partitions} />}
               {tab === "partitions" && <Partitions topic={topic} partitions={partitions} />}
               {tab === "groups" && <GroupList topic={topic} />}
               {tab === "settings" && <TopicSettings topic={topic} />}

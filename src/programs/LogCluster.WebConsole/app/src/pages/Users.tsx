@@ -5,10 +5,10 @@ import { asAdministrator, onCluster } from "../permissions";
 import { AmqpDeletion, AmqpForm, useAmqpKinds, useResources } from "./AmqpResources";
 import { Table } from "../parts/Table";
 import { type Column } from "../parts/columns";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field, Toggles } from "../parts/inputs";
 import { Failure, Live } from "../parts/layout";
-import { Planned } from "../parts/plans";
+import { Planned, PlannedForm } from "../parts/plans";
 
 type User = { name: string; mechanisms?: string[]; amqp?: Record<string, string> };
 
@@ -98,15 +98,17 @@ function ScramDeletion({ name }: { name: string }) {
 }
 
 function SetPassword({ user }: { user?: string }) {
-  const params = { query: { isNew: user === undefined } };
+  const isNew = user === undefined;
   return (
-    <Change
+    <PlannedForm
       verb="Save"
-      preview={(field) => ({ subject: `User ${field("user")}`, now: user ? "the old password" : null, after: "this password" })}
-      send={(field) => api.POST("/api/users", { params, body: { user: field("user"), password: field("password") } })}
+      plan={(field, signal) => api.GET("/api/users/change", { params: { query: { name: field("user"), isNew } }, signal })}
+      apply={(field) =>
+        api.POST("/api/users", { params: { query: { isNew } }, body: { user: field("user"), password: field("password") } })
+      }
     >
       <Field label="Name" name="user" defaultValue={user} readOnly={user !== undefined} required />
       <Field label="Password" name="password" type="password" autoComplete="new-password" required />
-    </Change>
+    </PlannedForm>
   );
 }

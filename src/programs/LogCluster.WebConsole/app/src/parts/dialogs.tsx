@@ -3,7 +3,7 @@ import { LockIcon, XIcon } from "lucide-react";
 import { type ReactNode, useCallback, useEffect, useRef, useState } from "react";
 import { Link } from "wouter";
 import { navigate } from "wouter/use-browser-location";
-import { type Reply, type Schemas, bodyOf, isReadOnly, queries } from "../api";
+import { type Reply, type Schemas, bodyOf, cachedSession, isReadOnly, queries } from "../api";
 import { visible } from "../bytes";
 import { type Permission, useDenial } from "../permissions";
 import { Table } from "./Table";
@@ -68,7 +68,10 @@ export function GuardedForm({ requires, children }: Guard) {
   return denial ? <Notice tone="plain">{visible(denial)} Ask an administrator for access.</Notice> : children;
 }
 
-/** A button that opens a dialog. Its content exists only while it is open, so each preview is fresh. */
+/**
+ * A button that opens a dialog. Its content exists only while it is open, so each preview is fresh. The dialog keeps the content of the
+ * click, so a refreshed list cannot point it at another object.
+ */
 export function Opener({
   label,
   title = label,
@@ -85,16 +88,16 @@ export function Opener({
   requires: Permission[];
   children: ReactNode;
 }) {
-  const [isOpen, setOpen] = useState(false);
+  const [opened, setOpened] = useState<Guard & { title: string }>();
   if (isReadOnly() && !onlyReads) return null;
   return (
     <>
-      <GuardedButton requires={requires} kind={kind} onClick={() => setOpen(true)}>
+      <GuardedButton requires={requires} kind={kind} onClick={() => setOpened({ title, requires, children })}>
         {label}
       </GuardedButton>
-      {isOpen && (
-        <Dialog title={title} onClose={() => setOpen(false)}>
-          <GuardedForm requires={requires}>{children}</GuardedForm>
+      {opened && (
+        <Dialog title={opened.title} onClose={() => setOpened(undefined)}>
+          <GuardedForm requires={opened.requires}>{opened.children}</GuardedForm>
         </Dialog>
       )}
     </>
@@ -109,18 +112,29 @@ export type ChangeProps = {
   send: (field: Fields) => Reply<Schemas["Outcome"]>;
   /** The page to open afterwards. */
   next?: string;
-  /** The preview of a change that follows from its fields alone. Other changes get a plan from the server. */
+  /** The preview of a form that only sends a message. Other changes get a plan from the server. */
   preview?: (field: Fields) => Schemas["Difference"];
+  /** Runs before the change is sent, and prevents it by returning false. */
+  precheck?: () => Promise<boolean>;
+  /** Receives the form when it appears, and after each edit. */
+  onEdit?: (form: HTMLFormElement) => void;
   children: ReactNode;
 };
 
 /** The form in a dialog. After a success it closes the dialog, announces the outcome, and has every view read again. */
-export function Change({ verb, confirm, isReady = true, send, next, preview, children }: ChangeProps) {
+export function Change({ verb, confirm, isReady = true, send, next, preview, precheck, onEdit, children }: ChangeProps) {
   const [typed, setTyped] = useState("");
   const [fields, setFields] = useState<Fields>();
-  const readFields = useCallback((form: HTMLFormElement | null) => {
-    if (form) setFields(() => fieldsOf(form));
-  }, []);
+  const readFields = useCallback(
+    (form: HTMLFormElement | null) => {
+      if (!form) return;
+      setFields(() => fieldsOf(form));
+      onEdit?.(form);
+    },
+    [onEdit],
+  );
+  // The button is disabled only in the next render, which a second click can precede.
+  const isSent = useRef(false);
   const change = useMutation({
     mutationFn: (form: HTMLFormElement) => bodyOf(send(fieldsOf(form))),
     onSuccess(outcome, form) {
@@ -129,26 +143,37 @@ export function Change({ verb, confirm, isReady = true, send, next, preview, chi
       if (next) navigate(next);
       void queries.invalidateQueries();
     },
+    onError: () => (isSent.current = false),
   });
   return (
     <form
       className="stack"
       ref={readFields}
       onChange={(event) => readFields(event.currentTarget)}
-      onSubmit={(event) => {
+      onSubmit={async (event) => {
         event.preventDefault();
-        change.mutate(event.currentTarget);
+        if (isSent.current) return;
+        const form = event.currentTarget;
+        isSent.current = true;
+        if (!precheck || (await precheck())) change.mutate(form);
+        else isSent.current = false;
       }}
     >
       {children}
       {preview && fields && <Differences rows={[preview(fields)]} />}
+      {confirm && <p className="muted">Cluster: {visible(cachedSession()?.cluster ?? "")}</p>}
       {confirm && <Field label={`Type ${confirm} to confirm`} value={typed} onChange={(event) => setTyped(event.target.value)} />}
       <Failure error={change.error} />
       <div className="actions">
         <button type="button" onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
           Back
         </button>
-        <button className={confirm ? "primary danger" : "primary"} disabled={!isReady || change.isPending || typed !== (confirm ?? typed)}>
+        <button
+          className={confirm ? "primary danger" : "primary"}
+          disabled={!isReady || change.isPending || typed !== (confirm ?? typed)}
+          // The second half of a double click was aimed at the button that opened this dialog.
+          onClick={(event) => event.detail > 1 && event.preventDefault()}
+        >
           {change.isPending ? "Working…" : verb}
         </button>
       </div>

@@ -4,7 +4,7 @@ import { type ReactNode, useEffect, useState } from "react";
 import { Link } from "wouter";
 import { Denial } from "../api";
 import { visible } from "../bytes";
-import { asTime } from "../format";
+import { asTime, withTimes } from "../format";
 
 export type Tone = "good" | "warn" | "bad" | "plain";
 type Titled = { title: string; actions?: ReactNode; children: ReactNode };
@@ -59,6 +59,17 @@ export function Notice({ tone, children }: { tone: Tone; children: ReactNode }) 
 
 export function Failure({ error }: { error: Error | null }) {
   return error && <Notice tone="bad">{error.message}</Notice>;
+}
+
+/** A sentence of the server, which may end with a suggested command. */
+export function WithCommand({ text }: { text: string }) {
+  const [sentence, command] = visible(withTimes(text)).split(/(?<=: )(logctl .*)/);
+  return (
+    <>
+      {sentence}
+      {command && <code>{command}</code>}
+    </>
+  );
 }
 
 export function Figures({ of }: { of: Record<string, ReactNode> }) {

@@ -1,11 +1,12 @@
-import { type ReactNode, useState } from "react";
-import { type Reply, type Schemas, useOnce } from "../api";
+import { skipToken, useQuery } from "@tanstack/react-query";
+import { type ReactNode, useCallback, useState } from "react";
+import { type Reply, type Schemas, bodyOf, queries, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, withTimes } from "../format";
 import { Table } from "./Table";
 import { Change, type ChangeProps, Differences } from "./dialogs";
 import { Field, type Fields, fieldsOf } from "./inputs";
-import { Loaded, Notice } from "./layout";
+import { Failure, Loaded, Notice } from "./layout";
 
 type Preview = Schemas["Preview"];
 
@@ -33,17 +34,71 @@ export function Planned({ confirmIfWarned, inputs, intervalMs, plan, apply, show
         {(preview) => (
           <>
             {show?.(preview)}
-            {preview.changes && <Differences rows={preview.changes} />}
-            {preview.warnings.length > 0 && (
-              <Notice tone="warn">
-                {preview.warnings.map((text) => (
-                  <p key={text}>{visible(withTimes(text))}</p>
-                ))}
-              </Notice>
-            )}
+            <Effects preview={preview} />
           </>
         )}
       </Loaded>
+    </Change>
+  );
+}
+
+function Effects({ preview: { changes, warnings } }: { preview: Preview }) {
+  return (
+    <>
+      {changes && <Differences rows={changes} />}
+      {warnings.length > 0 && (
+        <Notice tone="warn">
+          {warnings.map((text) => (
+            <p key={text}>{visible(withTimes(text))}</p>
+          ))}
+        </Notice>
+      )}
+    </>
+  );
+}
+
+type PlannedFormProps = Pick<PlannedProps, "verb" | "children"> & {
+  /** Returns the name to type if the plan warns. */
+  confirmIfWarned?: (field: Fields) => string;
+  plan: (field: Fields, signal: AbortSignal) => Reply<Preview>;
+  apply: (field: Fields) => Reply<Schemas["Outcome"]>;
+};
+
+const typingPauseMs = 250;
+
+/** A form that the server validates and previews once its required fields are filled in. Only the previewed values can be submitted. */
+export function PlannedForm({ verb, confirmIfWarned, plan, apply, children }: PlannedFormProps) {
+  const [values, setValues] = useState<Record<string, FormDataEntryValue>>();
+  const onEdit = useCallback(
+    (form: HTMLFormElement) => setValues(form.checkValidity() ? Object.fromEntries(new FormData(form)) : undefined),
+    [],
+  );
+  const field: Fields = (name) => String(values?.[name] ?? "");
+  async function read({ signal }: { signal: AbortSignal }) {
+    await new Promise((resolve) => setTimeout(resolve, typingPauseMs));
+    signal.throwIfAborted();
+    return bodyOf(plan(field, signal));
+  }
+  const options = { queryKey: [verb, values], gcTime: 0 };
+  const query = useQuery({ ...options, queryFn: values ? read : skipToken, refetchOnWindowFocus: false });
+  // A fast typist submits before the plan has arrived. The change then waits for it, and stops at an error or a warning.
+  async function precheck() {
+    if (query.isSuccess) return true;
+    const preview = await queries.fetchQuery({ ...options, queryFn: read }).catch(() => undefined);
+    return !!preview?.isReady && preview.warnings.length === 0;
+  }
+  return (
+    <Change
+      verb={verb}
+      confirm={query.data?.warnings.length ? confirmIfWarned?.(field) : undefined}
+      isReady={!query.isError && query.data?.isReady !== false}
+      precheck={precheck}
+      send={() => apply(field)}
+      onEdit={onEdit}
+    >
+      {children}
+      <Failure error={query.error} />
+      {query.data && <Effects preview={query.data} />}
     </Change>
   );
 }
