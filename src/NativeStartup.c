@@ -1,4 +1,4 @@
-// Runs before the .NET runtime starts, so it cannot be written in C#. See decision 0010.
+// Runs before the .NET runtime starts, so it cannot be written in C#. See docs/internals/runtime.md#native-binary.
 // It includes no headers, because the cross-compiler for ARM may have none.
 extern char __bss_start[], _end[];
 extern int madvise(void *address, unsigned long length, int advice);

@@ -2,7 +2,9 @@ using System.Runtime.InteropServices;
 
 namespace LogCluster.Server.Tests;
 
-/// <summary>Checks the machine code of the native binaries for an epilogue that the runtime misreads. See decision 0010.</summary>
+/// <summary>
+/// Checks the machine code of the native binaries for an epilogue that the runtime misreads. See docs/internals/runtime.md#native-binary.
+/// </summary>
 [Trait("Category", "Slow")]
 public sealed class NativeCodeTests
 {

@@ -8,7 +8,9 @@ using LogCluster.RocketMq.Topics;
 
 namespace LogCluster.RocketMq;
 
-/// <summary>The module for RocketMQ clients. It translates their requests, and stores nothing of its own (decision 0045).</summary>
+/// <summary>
+/// The module for RocketMQ clients. It translates their requests, and stores nothing of its own (docs/internals/rocketmq.md).
+/// </summary>
 public sealed class RocketMqModule : INodeModule
 {
     /// <summary>The listener kind whose address clients use as their name server.</summary>

@@ -17,7 +17,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
 
     /// <summary>
     /// How long to wait for DNS before using cached addresses. A healthy name server responds within this time. It is well below the grace
-    /// periods of decision 0009.
+    /// periods of docs/internals/replication.md#failure-detection.
     /// </summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromMilliseconds(50);
 

@@ -3,8 +3,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// Names the topics that nodes create for RocketMQ clients (decision 0045). A topic with such a name is <em>managed</em> only if it also
-/// has the setting <see cref="ManagedKey"/>, which clients cannot set.
+/// Names the topics that nodes create for RocketMQ clients (docs/internals/rocketmq.md). A topic with such a name is <em>managed</em> only
+/// if it also has the setting <see cref="ManagedKey"/>, which clients cannot set.
 /// </summary>
 public static class RocketMqTopics
 {

@@ -3,7 +3,9 @@ using LogCluster.Core;
 
 namespace LogCluster.Rules;
 
-/// <summary>The cluster-wide setting that identifies the object store of tiered storage (decision 0033).</summary>
+/// <summary>
+/// The cluster-wide setting that identifies the object store of tiered storage (docs/internals/tiering.md#store-identity).
+/// </summary>
 public static class StoreIdSetting
 {
     public const string Key = "logcluster.remote.log.storage.id";

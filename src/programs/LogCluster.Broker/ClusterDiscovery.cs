@@ -11,10 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// Finds or creates the cluster for an unformatted node, so that no manual formatting is needed (decision 0013). It queries all of
-/// <c>controller.quorum.bootstrap.servers</c>, and joins an existing cluster if any server has one. If all are unformatted, the one with
-/// the lowest id creates a cluster, which the others join. No cluster is created while a server is unreachable, because it may have
-/// existing data. Runs once, before the node formats its directories.
+/// Finds or creates the cluster for an unformatted node, so that no manual formatting is needed
+/// (docs/internals/replication.md#cluster-formation). It queries all of <c>controller.quorum.bootstrap.servers</c>, and joins an existing
+/// cluster if any server has one. If all are unformatted, the one with the lowest id creates a cluster, which the others join. No cluster
+/// is created while a server is unreachable, because it may have existing data. Runs once, before the node formats its directories.
 /// </summary>
 internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings, Authorizer authorizer)
 {

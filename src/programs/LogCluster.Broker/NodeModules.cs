@@ -12,7 +12,7 @@ using LogCluster.Tiering;
 
 namespace LogCluster.Broker;
 
-/// <summary>The list of a node's features (decision 0041). Immutable.</summary>
+/// <summary>The list of a node's features (docs/internals/runtime.md#modules). Immutable.</summary>
 public sealed class NodeModules
 {
     internal NodeModules(IReadOnlyList<INodeModule> all) => All = all;

@@ -16,8 +16,8 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 namespace LogCluster.Broker.Tests.Authorization;
 
 /// <summary>
-/// Attempts every queue operation on every path as every kind of user (decision 0042). An administrator observes the effect, so a path
-/// that reports an error but still acts fails too.
+/// Attempts every queue operation on every path as every kind of user (docs/internals/access.md#queue-rules). An administrator observes the
+/// effect, so a path that reports an error but still acts fails too.
 /// </summary>
 [Trait("Category", "Slow")]
 public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqRequests.SignedListener, ("amqp.keep.ms", "-1"))

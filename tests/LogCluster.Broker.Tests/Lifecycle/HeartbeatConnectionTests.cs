@@ -4,7 +4,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
-/// <summary>The controller soon takes a broken heartbeat connection for a dead broker (decision 0009).</summary>
+/// <summary>
+/// The controller soon takes a broken heartbeat connection for a dead broker (docs/internals/replication.md#failure-detection).
+/// </summary>
 public sealed class HeartbeatConnectionTests
 {
     /// <summary>A broker opens a second connection when the controller does not respond in time.</summary>

@@ -10,7 +10,9 @@ using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Broker 4 misses a tombstone of a compacted topic on the brokers 2, 3 and 4 (decision 0040).</summary>
+/// <summary>
+/// Broker 4 misses a tombstone of a compacted topic on the brokers 2, 3 and 4 (docs/internals/replication.md#refetch-after-compaction).
+/// </summary>
 [Trait("Category", "Slow")]
 public sealed class RefetchTests : IDisposable
 {

@@ -9,8 +9,9 @@ using static LogCluster.Broker.Tests.Support.TransactionRequests;
 namespace LogCluster.Broker.Tests.Transactions;
 
 /// <summary>
-/// Transactions under power failures, on nodes with flush.policy=async and one durable topic (decision 0015). A power failure here
-/// truncates chosen coordinator logs to their last flush and preserves the others, as the failure of some nodes of a cluster would.
+/// Transactions under power failures, on nodes with flush.policy=async and one durable topic
+/// (docs/internals/coordinators.md#internal-state). A power failure here truncates chosen coordinator logs to their last flush and
+/// preserves the others, as the failure of some nodes of a cluster would.
 /// </summary>
 public sealed class OffsetFlushTests : IDisposable
 {

@@ -125,8 +125,9 @@ internal sealed class LogAudit(SimulatedWorld world, Site[] sites)
     }
 
     /// <summary>
-    /// A promotion resends the batch of dead letters or due messages that was in flight, with the source's producer id (decision 0046).
-    /// A second such batch, or one in a topic that receives no shipments, shows that both clusters have assigned the id.
+    /// A promotion resends the batch of dead letters or due messages that was in flight, with the source's producer id
+    /// (docs/internals/standby.md). A second such batch, or one in a topic that receives no shipments, shows that both clusters have
+    /// assigned the id.
     /// </summary>
     private bool ResumesShipment(Site site, TopicPartition partition, long producerId) =>
         ShipmentTargets.Contains(partition.Topic, StringComparer.Ordinal)

@@ -65,7 +65,8 @@ internal sealed class StandbyOperator(Site standby, Site source) : RetryingClien
         {
             foreach (var blocked in report.Topics.Where(topic => topic.Status == CopyStatus.Blocked))
             {
-                // A source replica that has renewed its compaction mark cannot tell whether it has removed tombstones (decision 0040).
+                // A source replica that has renewed its compaction mark cannot tell whether it has removed tombstones
+                // (docs/internals/replication.md#refetch-after-compaction).
                 var isCompacted = blocked.Name == BackupLedger.Latest && blocked.Problem.Contains("tombstones", StringComparison.Ordinal);
                 if (blocked.Name != LossyProducer.Topic && !isCompacted)
                     throw World.Fail($"{blocked.Name} is blocked without a data loss: {blocked.Problem}");

@@ -9,7 +9,7 @@ using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests.Compaction;
 
-/// <summary>The durability of compaction marks and replacement logs (decision 0040).</summary>
+/// <summary>The durability of compaction marks and replacement logs (docs/internals/replication.md#refetch-after-compaction).</summary>
 public sealed class CompactionMarkTests
 {
     private const long NowMs = TestBatch.StartMs;

@@ -7,7 +7,8 @@ using LogCluster.Rules;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Keeps positions from a deleted or lost topic valid in its restored copy, for consumers that no coordinator can pause (decision 0043).
+/// Keeps positions from a deleted or lost topic valid in its restored copy, for consumers that no coordinator can pause
+/// (docs/internals/backup.md#restore).
 /// <code>
 /// | restored records, in epoch 0 | gap: the offsets of the lost records | new records, in an epoch above the deleted log's |
 /// </code>

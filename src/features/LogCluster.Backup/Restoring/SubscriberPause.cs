@@ -6,7 +6,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>
 /// Pauses the restored topics in the running groups that subscribe to them, so that the members continue at the restored offsets instead of
-/// their cached positions. The group coordinators resume the groups by themselves (decision 0043).
+/// their cached positions. The group coordinators resume the groups by themselves (docs/internals/backup.md#restore).
 /// </summary>
 internal sealed class SubscriberPause(BackupContext node, StepSender steps, RestorePlan plan)
 {

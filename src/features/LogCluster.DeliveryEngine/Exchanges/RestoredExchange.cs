@@ -5,7 +5,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>Prepares an exchange partition for use after a restore from backup (decision 0027).</summary>
+/// <summary>Prepares an exchange partition for use after a restore from backup (docs/internals/backup.md).</summary>
 public static class RestoredExchange
 {
     /// <summary>

@@ -4,8 +4,9 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The settlements in a <see cref="DeliveryWindow"/> that wait for the outcome of their transaction (decision 0037). The transaction holds
-/// their records, so nothing redelivers, expires or purges them. Unlike a consumer's hold, this hold is stored. Not thread-safe.
+/// The settlements in a <see cref="DeliveryWindow"/> that wait for the outcome of their transaction
+/// (docs/internals/queues.md#queue-transactions). The transaction holds their records, so nothing redelivers, expires or purges them.
+/// Unlike a consumer's hold, this hold is stored. Not thread-safe.
 /// </summary>
 public sealed class PreparedSettlements
 {

@@ -6,7 +6,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
 /// The cursors of a <see cref="DeliveryWindow"/>, which find records anywhere in the backlog without admitting those that they skip
-/// (decision 0038). The driver scans the log and evaluates the filters. Not thread-safe.
+/// (docs/internals/queues.md#jms). The driver scans the log and evaluates the filters. Not thread-safe.
 /// <para>
 /// Invariant: a ready record that matches a cursor and lies below its position is among its matches, or is listed as requeued.
 /// </para>

@@ -6,8 +6,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// Leases pooled memory for the large pages and values of a store, until the current turn ends (decision 0035). Code within a turn
-/// therefore never releases anything. To use memory after the turn, call <see cref="BodyPool.Retain"/>. Not thread-safe.
+/// Leases pooled memory for the large pages and values of a store, until the current turn ends (docs/internals/queues.md#large-messages).
+/// Code within a turn therefore never releases anything. To use memory after the turn, call <see cref="BodyPool.Retain"/>. Not thread-safe.
 /// </summary>
 /// <param name="pool">Null allocates ordinary arrays, for a store that does not work in turns.</param>
 public sealed class BufferArena(BodyPool? pool = null)

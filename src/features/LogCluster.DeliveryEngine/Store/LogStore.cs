@@ -4,7 +4,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// Keeps named <see cref="SortedTree"/>s of any size inside the log of a partition (decision 0018), and commits their changes atomically.
+/// Keeps named <see cref="SortedTree"/>s of any size inside the log of a partition (docs/internals/queues.md#exchange-topics), and commits
+/// their changes atomically.
 /// <code>
 /// log   [table] [table] [checkpoint] ...records... [root] ...records... [root] [table of a merge] [root]
 ///          ^-------^------'   ^---------------------'  ^-----------------'  ^----------------------'

@@ -64,7 +64,8 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
             return Respond(asked, Missing);
         var guard = groups.StartVerification(request);
         OffsetsClaim? claim = null;
-        // A 0.12 coordinator decides which transactions it exempts from flushes, so it must learn of every request (decision 0015).
+        // A 0.12 coordinator decides which transactions it exempts from flushes, so it must learn of every request
+        // (docs/internals/coordinators.md#internal-state).
         if (image.OwnLevel == (short)ReleaseLevel.V012 || groups.PendingOffsets.MayHaveUnflushed(request.GroupId))
         {
             if (groups.PendingOffsets.LeaderEpochOf(request.GroupId) is { } epoch)

@@ -105,7 +105,7 @@ internal sealed class ChannelPublisher
 
     /// <summary>
     /// Publishes the transaction's messages and waits for their queues. A single write is atomic. Otherwise, as in RabbitMQ, a commit that
-    /// fails or is interrupted may have reached some queues (decision 0037).
+    /// fails or is interrupted may have reached some queues (docs/internals/queues.md#queue-transactions).
     /// </summary>
     public async Task CommitAsync()
     {

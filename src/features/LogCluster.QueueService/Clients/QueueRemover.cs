@@ -13,9 +13,10 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Prevents a deletion from discarding messages that are blocked by a target queue's operator length limit (decision 0042). The source
-/// queue first flushes them into the targets' <see cref="QueueCapacityCheck.FlushReserve"/>. If messages may remain, an explicit deletion
-/// fails on every protocol unless it is forced, and an automatic deletion is postponed. Thread-safe.
+/// Prevents a deletion from discarding messages that are blocked by a target queue's operator length limit
+/// (docs/internals/access.md#queue-rules). The source queue first flushes them into the targets'
+/// <see cref="QueueCapacityCheck.FlushReserve"/>. If messages may remain, an explicit deletion fails on every protocol unless it is forced,
+/// and an automatic deletion is postponed. Thread-safe.
 /// </summary>
 internal sealed class QueueRemover(TopologyCache topology, NodeLinks links, AmqpContext node)
 {

@@ -9,7 +9,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Applies the queue service's rules to Kafka requests for a queue's topic and group (decision 0042). Thread-safe.</summary>
+/// <summary>
+/// Applies the queue service's rules to Kafka requests for a queue's topic and group (docs/internals/access.md#queue-rules). Thread-safe.
+/// </summary>
 internal sealed class QueueStorageGuard(QueueFrontend frontend) : IQueueStorageAccess
 {
     private static readonly Fault UnknownLength = new(ErrorCode.NotEnoughReplicas, "The queue's length is not known yet. Retry.");

@@ -10,8 +10,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Authorizes all queue service operations of one client (decision 0042). ACLs have no exchange resource type, so an exchange is treated as
-/// the topic of the same name.
+/// Authorizes all queue service operations of one client (docs/internals/access.md#queue-rules). ACLs have no exchange resource type, so an
+/// exchange is treated as the topic of the same name.
 /// </summary>
 internal sealed class SessionPermissions(QueueFrontend frontend, Caller caller)
 {

@@ -42,7 +42,9 @@ internal sealed class UnsettledDeliveries
         TimeoutCheckAtMs = first?.TimeoutAtMs ?? long.MaxValue;
     }
 
-    /// <summary>Records that the consumer is lost, so that only its oldest delivery from each queue fails (decision 0044).</summary>
+    /// <summary>
+    /// Records that the consumer is lost, so that only its oldest delivery from each queue fails (docs/internals/queues.md#amqp-10).
+    /// </summary>
     public void MarkLost()
     {
         HashSet<Uuid> charged = [];

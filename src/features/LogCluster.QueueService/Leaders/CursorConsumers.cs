@@ -9,8 +9,8 @@ using LogCluster.Rules.Selectors;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Serves consumers that need a cursor: browsers, consumers with selectors, and all consumers of a queue with message groups (decision
-/// 0038). Created on first use, and called under the window's lock.
+/// Serves consumers that need a cursor: browsers, consumers with selectors, and all consumers of a queue with message groups
+/// (docs/internals/queues.md#jms). Created on first use, and called under the window's lock.
 /// <para>
 /// Invariant: the owner of a group has seen all ready messages of that group below its position. So when a group loses its owner or
 /// ends a redelivery delay, all cursors start again.

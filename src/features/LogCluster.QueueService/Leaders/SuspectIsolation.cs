@@ -5,9 +5,9 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Finds the message that crashes its consumers, without charging the rest of their prefetch (decision 0044). A message that has lost
-/// several consumers is a suspect. A link that receives one pauses, so that the next crash counts against that message. The pause is
-/// limited, because the client may acknowledge only whole batches. Use it under the window's lock.
+/// Finds the message that crashes its consumers, without charging the rest of their prefetch (docs/internals/queues.md#amqp-10). A message
+/// that has lost several consumers is a suspect. A link that receives one pauses, so that the next crash counts against that message. The
+/// pause is limited, because the client may acknowledge only whole batches. Use it under the window's lock.
 /// <code>
 /// free --receives a suspect--> paused --timeout--> resumed; either state ends when the link no longer holds the suspect
 /// </code>

@@ -12,8 +12,8 @@ using LogCluster.QueueService.Transactions;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// A queue leader's side of the commit protocol (decision 0037). It prepares the work of a transaction, applies the outcome, and responds
-/// once that is stored. Only the leader's loop calls it.
+/// A queue leader's side of the commit protocol (docs/internals/queues.md#queue-transactions). It prepares the work of a transaction,
+/// applies the outcome, and responds once that is stored. Only the leader's loop calls it.
 /// </summary>
 internal sealed class TransactionParticipant(
     AmqpQueue queue,

@@ -186,8 +186,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     }
 
     /// <summary>
-    /// Records that the link is closing abnormally, which counts only against its oldest delivery (decision 0044). Call it before the
-    /// transactions of the connection roll back.
+    /// Records that the link is closing abnormally, which counts only against its oldest delivery (docs/internals/queues.md#amqp-10). Call
+    /// it before the transactions of the connection roll back.
     /// </summary>
     public void OnLost()
     {

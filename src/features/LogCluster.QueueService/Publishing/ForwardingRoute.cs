@@ -13,7 +13,8 @@ namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
 /// Routes messages out of a queue: through its dead-letter exchange or, for a delay queue, through its exchange's bindings. Each dead
-/// letter needs the permissions of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
+/// letter needs the permissions of the user who set the dead-letter exchange, and of the one who set its key
+/// (docs/internals/access.md#owners-of-background-work).
 /// </summary>
 internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, TopologyCache topology, AmqpContext node)
 {

@@ -7,7 +7,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Determines how many more messages a queue accepts, for publishes, commits, dead letters and due messages (decision 0042). Thread-safe.
+/// Determines how many more messages a queue accepts, for publishes, commits, dead letters and due messages
+/// (docs/internals/access.md#queue-rules). Thread-safe.
 /// <list type="bullet">
 /// <item>A publisher is rejected at the length limit of a queue that rejects overflow.</item>
 /// <item>A forwarded message waits at its source while its target is at its <see cref="QueueOptions.OperatorLimit"/>.</item>

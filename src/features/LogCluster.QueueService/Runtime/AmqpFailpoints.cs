@@ -69,7 +69,7 @@ public record AmqpFailpoints
     public Func<CommitPhase, Task> BeforeCommitPhase { get; init; } = _ => Task.CompletedTask;
 }
 
-/// <summary>The steps of a coordinated commit (decision 0037).</summary>
+/// <summary>The steps of a coordinated commit (docs/internals/queues.md#queue-transactions).</summary>
 public enum CommitPhase
 {
     Begin,

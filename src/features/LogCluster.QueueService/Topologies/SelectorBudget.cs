@@ -5,7 +5,7 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// Limits the selector work that one user's subscriptions add to each message of a topic. Routing always completes its selectors, so a
-/// costly subscription is rejected when it is created (decision 0038).
+/// costly subscription is rejected when it is created (docs/internals/queues.md#jms).
 /// </summary>
 internal static class SelectorBudget
 {

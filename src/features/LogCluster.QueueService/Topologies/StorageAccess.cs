@@ -8,8 +8,8 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// Lets a user with read permission on a queue, or with the monitoring tag, describe the queue's topic and group. That is how the console
-/// and logctl show its status. It grants no READ, because the topic also contains acknowledged and purged messages (decision 0042).
-/// Thread-safe.
+/// and logctl show its status. It grants no READ, because the topic also contains acknowledged and purged messages
+/// (docs/internals/access.md#queue-rules). Thread-safe.
 /// </summary>
 internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
 {

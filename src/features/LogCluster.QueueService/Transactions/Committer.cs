@@ -11,7 +11,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Transactions;
 
-/// <summary>Commits the transactions of this node's clients, in the steps of decision 0037. Thread-safe.</summary>
+/// <summary>
+/// Commits the transactions of this node's clients (docs/internals/queues.md#queue-transactions). Thread-safe.
+/// </summary>
 internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     private const string Coordinator = "the transaction coordinator";

@@ -9,10 +9,10 @@ using LogCluster.RocketMq.Wire;
 namespace LogCluster.RocketMq.Topics;
 
 /// <summary>
-/// Decides which brokers a route names (decision 0045). Clients refresh routes only every 30 s, but retry a failed send at once on another
-/// broker name. A route therefore names one node as <c>broker-a</c>, and each other node as a write-only alias of the same queues. Some
-/// clients use their name servers in turn, so all nodes select that node by the same rendezvous hash of the client's host. Nodes announce
-/// their addresses in the background, so a route never waits for a peer. Thread-safe.
+/// Decides which brokers a route names (docs/internals/rocketmq.md). Clients refresh routes only every 30 s, but retry a failed send at
+/// once on another broker name. A route therefore names one node as <c>broker-a</c>, and each other node as a write-only alias of the same
+/// queues. Some clients use their name servers in turn, so all nodes select that node by the same rendezvous hash of the client's host.
+/// Nodes announce their addresses in the background, so a route never waits for a peer. Thread-safe.
 /// </summary>
 internal sealed class BrokerRoutes
 {

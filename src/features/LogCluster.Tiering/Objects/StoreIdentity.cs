@@ -13,8 +13,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Tiering.Objects;
 
 /// <summary>
-/// Verifies that this broker uses the cluster's object store, by reading a marker object whose id is in the cluster metadata (decision
-/// 0033). Uploads, remote deletions and local retention require <see cref="IsVerified"/>. Thread-safe; started and stopped once.
+/// Verifies that this broker uses the cluster's object store, by reading a marker object whose id is in the cluster metadata
+/// (docs/internals/tiering.md#store-identity). Uploads, remote deletions and local retention require <see cref="IsVerified"/>. Thread-safe;
+/// started and stopped once.
 /// </summary>
 public sealed partial class StoreIdentity(FeatureRuntime node, Bucket bucket, SegmentCatalog catalog)
 {

@@ -5,8 +5,9 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// Provides reference-counted memory for large message bodies, so that they cause no garbage collections (decision 0035). Small bodies get
-/// ordinary arrays, for which <see cref="Retain"/> and <see cref="Release"/> do nothing. Holders charge their own budgets. Thread-safe.
+/// Provides reference-counted memory for large message bodies, so that they cause no garbage collections
+/// (docs/internals/queues.md#large-messages). Small bodies get ordinary arrays, for which <see cref="Retain"/> and <see cref="Release"/> do
+/// nothing. Holders charge their own budgets. Thread-safe.
 /// <para>
 /// Each holder has its own <i>lease</i>, which all slices of its memory share. Access through a released lease throws
 /// <see cref="ObjectDisposedException"/>, and a second release does nothing. A lease that is never released is garbage collected. Only

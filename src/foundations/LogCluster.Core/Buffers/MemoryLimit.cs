@@ -3,7 +3,7 @@ using System.Numerics;
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// The common limit of several memory pools, whose own limits may add up to more (decision 0041). Thread-safe.
+/// The common limit of several memory pools, whose own limits may add up to more (docs/internals/runtime.md#modules). Thread-safe.
 /// <para>
 /// Each pool has a <i>grant</i>: the part of the limit that no other pool can take. The grant is at least the pool's <i>reserve</i>. It
 /// grows with the pool's usage while unclaimed memory remains, and shrinks only when that usage falls. A pool that cannot grow behaves like

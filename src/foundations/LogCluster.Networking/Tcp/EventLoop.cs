@@ -4,9 +4,10 @@ using System.Diagnostics;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Polls sockets, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no
-/// other thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor adds threads. So code on the
-/// loop may block, and must be as thread-safe as on the thread pool. Thread-safe; lives as long as the process.
+/// Polls sockets, and runs the code that waits for them (docs/internals/runtime.md#event-loop). One thread does both as long as it keeps
+/// up, so a request wakes no other thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor
+/// adds threads. So code on the loop may block, and must be as thread-safe as on the thread pool. Thread-safe; lives as long as the
+/// process.
 /// </summary>
 internal sealed class EventLoop : SynchronizationContext
 {

@@ -5,8 +5,8 @@ using static LogCluster.Protocol.Rpc.RpcRetry;
 namespace LogCluster.Protocol.Rpc;
 
 /// <summary>
-/// The table of all internal calls (decision 0030). Each row has the request and response types, the id, the required permission, the
-/// request size limit, the timeout in seconds, and the retry policy.
+/// The table of all internal calls (docs/internals/protocol.md#internal-calls). Each row has the request and response types, the id, the
+/// required permission, the request size limit, the timeout in seconds, and the retry policy.
 /// </summary>
 public static class RpcCalls
 {

@@ -3,9 +3,9 @@ using LogCluster.Records.Compression;
 namespace LogCluster.Records;
 
 /// <summary>
-/// The large record values that a <see cref="RecordBatchBuilder"/> has not copied (decision 0035). The batch has its final layout and
-/// checksum, but <b>arbitrary bytes in place of these values</b>. Code that reads values or copies the batch must first call
-/// <see cref="CopyIn"/>. It is valid as long as the batch and the values are. Not thread-safe.
+/// The large record values that a <see cref="RecordBatchBuilder"/> has not copied (docs/internals/queues.md#large-messages). The batch has
+/// its final layout and checksum, but <b>arbitrary bytes in place of these values</b>. Code that reads values or copies the batch must
+/// first call <see cref="CopyIn"/>. It is valid as long as the batch and the values are. Not thread-safe.
 /// </summary>
 public sealed class DeferredValues
 {

@@ -4,7 +4,7 @@ namespace LogCluster.Records;
 
 /// <summary>
 /// Checks a batch before a leader appends it, in Kafka's order and with Kafka's error codes. Where Kafka returns UNKNOWN_SERVER_ERROR, the
-/// error names the cause (see <c>docs/decisions/0005-batch-validation.md</c>). Pure and thread-safe. The batch does not change before
+/// error names the cause (see <c>docs/internals/storage.md</c>). Pure and thread-safe. The batch does not change before
 /// <see cref="ValidatedBatch.AssignOffsets"/>.
 /// </summary>
 public static class RecordBatchValidator

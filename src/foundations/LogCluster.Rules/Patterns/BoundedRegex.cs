@@ -5,7 +5,7 @@ namespace LogCluster.Rules.Patterns;
 /// <summary>
 /// Searches a text for a Perl-style regular expression, as used in RabbitMQ permissions and policies and in JSON Schema. It adds
 /// lookarounds, backreferences, atomic groups and possessive quantifiers to the syntax of <see cref="PatternMatcher"/>. The cost is limited
-/// in steps rather than time, so every node gets the same result (decision 0017). Immutable.
+/// in steps rather than time, so every node gets the same result (docs/internals/protocol.md#regular-expressions). Immutable.
 /// </summary>
 public sealed class BoundedRegex
 {

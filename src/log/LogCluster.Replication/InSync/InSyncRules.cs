@@ -74,7 +74,7 @@ internal class InSyncRules : DivergenceRules
 
     /// <summary>
     /// Returns whether the leader's mark requires a follower to refetch its log. A follower that has missed a removed tombstone or marker
-    /// would later serve deleted keys or aborted records (decision 0040).
+    /// would later serve deleted keys or aborted records (docs/internals/replication.md#refetch-after-compaction).
     /// </summary>
     public virtual bool MayHaveMissedRemoval(CompactionMark leaderMark, long logEndOffset, CompactionMark ownMark) =>
         leaderMark.Invalidates(logEndOffset, ownMark);

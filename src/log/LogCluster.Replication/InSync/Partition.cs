@@ -149,7 +149,7 @@ public sealed class Partition
 
     /// <summary>
     /// Returns the offset from which compaction must retain tombstones and transaction markers, so that followers can finish copying the
-    /// log. Followers that are offline or out of disk space are ignored (decision 0040).
+    /// log. Followers that are offline or out of disk space are ignored (docs/internals/replication.md#refetch-after-compaction).
     /// </summary>
     public long FindRetainedFromOffset()
     {

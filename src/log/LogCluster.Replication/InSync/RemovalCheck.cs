@@ -7,7 +7,8 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// Decides whether a follower may have missed a tombstone or transaction marker that compaction has removed from its leader's log, and
-/// maintains the follower's <see cref="CompactionMark"/> (decision 0040). Runs under the partition lock.
+/// maintains the follower's <see cref="CompactionMark"/> (docs/internals/replication.md#refetch-after-compaction). Runs under the partition
+/// lock.
 /// <list type="bullet">
 /// <item>An empty log has missed nothing. It adopts the leader's mark.</item>
 /// <item>If the leader reports a mark, the log must have reached that mark, or have the same one.</item>

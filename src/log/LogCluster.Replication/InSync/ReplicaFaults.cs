@@ -25,7 +25,10 @@ public sealed class ReplicaFaults
     /// <summary>True if the log is corrupt or has failed. Another replica must take over, and the log is then copied from it.</summary>
     public bool NeedsRepair => Damage is not null || Log.IsFailed;
 
-    /// <summary>Whether the log may have missed a tombstone or marker, so that a new copy must replace it (decision 0040).</summary>
+    /// <summary>
+    /// Whether the log may have missed a tombstone or marker, so that a new copy must replace it
+    /// (docs/internals/replication.md#refetch-after-compaction).
+    /// </summary>
     public bool RequiresRefetch => Log.Marks.RequiresRefetch;
 
     /// <summary>The first detected corruption that has been neither repaired nor deleted by retention; null if there is none.</summary>

@@ -4,8 +4,8 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Changes the log of a standby partition on its leader (decision 0046). The batches of the source cluster keep their offsets and leader
-/// epochs, so followers replicate and truncate as usual. Thread-safe: every change holds the partition lock. Changes throw
+/// Changes the log of a standby partition on its leader (docs/internals/standby.md). The batches of the source cluster keep their offsets
+/// and leader epochs, so followers replicate and truncate as usual. Thread-safe: every change holds the partition lock. Changes throw
 /// <see cref="IOException"/> if the disk fails, or if the given leader epoch has ended.
 /// </summary>
 public sealed class StandbyAppends
@@ -62,7 +62,7 @@ public sealed class StandbyAppends
 
     /// <summary>
     /// Appends the batches of a fetch from the source. Returns false, and appends nothing, if the source may have compacted away a
-    /// tombstone or transaction marker that this log lacks (decision 0040).
+    /// tombstone or transaction marker that this log lacks (docs/internals/replication.md#refetch-after-compaction).
     /// </summary>
     public bool TryAppend(LeaderEpoch epoch, in FetchedPartition response)
     {

@@ -3,9 +3,9 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Delays DeleteRecords on a leader until a standby cluster has copied the records (decision 0046). Kafka Streams deletes records as soon
-/// as it has processed them, and a standby that misses any has no valid sync point. The delay is short, so a slow or removed standby cannot
-/// fill the disk. It is not persisted. Thread-safe.
+/// Delays DeleteRecords on a leader until a standby cluster has copied the records (docs/internals/standby.md). Kafka Streams deletes
+/// records as soon as it has processed them, and a standby that misses any has no valid sync point. The delay is short, so a slow or
+/// removed standby cannot fill the disk. It is not persisted. Thread-safe.
 /// </summary>
 public sealed class StandbyHold(TimeProvider time)
 {

@@ -2,7 +2,7 @@ namespace LogCluster.Storage.Checkpoints;
 
 /// <summary>
 /// Identifies the tombstones and transaction markers that compaction has removed from a log. A replica or cache that has read a part of
-/// the log uses the mark to decide whether it can continue (decision 0040). Immutable.
+/// the log uses the mark to decide whether it can continue (docs/internals/replication.md#refetch-after-compaction). Immutable.
 /// </summary>
 /// <param name="EndOffset">No tombstone or marker was removed at or above this offset.</param>
 /// <param name="Id">Changes with each removal. Two replicas share an id only if one log is a copy of the other.</param>

@@ -4,8 +4,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// Creates the logs that a refetch fills, and replaces the old logs with them (decision 0040). A crash at any step leaves the old log or
-/// the complete replacement. Thread-safe; methods throw <see cref="IOException"/>.
+/// Creates the logs that a refetch fills, and replaces the old logs with them (docs/internals/replication.md#refetch-after-compaction). A
+/// crash at any step leaves the old log or the complete replacement. Thread-safe; methods throw <see cref="IOException"/>.
 /// <list type="number">
 /// <item>An incomplete replacement is a <c>-delete</c> directory, so the next start of LogCluster or Kafka deletes it.</item>
 /// <item>A complete replacement becomes a future log. A start deletes it if the old log exists, and otherwise promotes it.</item>

@@ -9,7 +9,8 @@ namespace LogCluster.Coordinators.Durability;
 
 /// <summary>
 /// Tracks the cluster's durable topics (<see cref="TopicConfigs.IsDurable"/>), and provides the flush filters for the logs that store their
-/// state (decision 0015). Only the metadata loader calls <see cref="Apply"/>; the other members are thread-safe.
+/// state (docs/internals/coordinators.md#internal-state). Only the metadata loader calls <see cref="Apply"/>; the other members are
+/// thread-safe.
 /// </summary>
 public sealed class DurableTopics
 {

@@ -6,7 +6,10 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
 
-/// <summary>The group coordinator's operations on <see cref="UnflushedOffsets"/> (decision 0015). Thread-safe.</summary>
+/// <summary>
+/// The group coordinator's operations on <see cref="UnflushedOffsets"/> (docs/internals/coordinators.md#transactions-of-release-012).
+/// Thread-safe.
+/// </summary>
 public sealed class PendingOffsetService
 {
     /// <summary>A record without effect. Replicas flush it, and so all earlier records, because they do not know its topic.</summary>

@@ -12,8 +12,8 @@ namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
 /// Withholds the partitions of restored topics from a group until they become visible, so that its members discard their cached positions
-/// (decision 0043). The pause is a lease in memory. It also ends when the topics are deleted, or when the restore stops renewing it.
-/// A RocketMQ group never rebalances, so it gets an offset reset instead, and retains its members and locks.
+/// (docs/internals/backup.md#restore). The pause is a lease in memory. It also ends when the topics are deleted, or when the restore stops
+/// renewing it. A RocketMQ group never rebalances, so it gets an offset reset instead, and retains its members and locks.
 /// </summary>
 /// <param name="isOfWholeGroup">Whether all topics are paused. Kafka Streams requires that, because its tasks span topics.</param>
 internal sealed class RestorePause(List<string> topics, bool isOfWholeGroup)

@@ -5,7 +5,7 @@ namespace LogCluster.Coordinators.Transactions;
 /// <summary>
 /// The exemption from flushes that a 0.12 coordinator stored for a producer. A power failure may have lost that producer's later records
 /// and pending offsets. This release grants no exemption, and removes a stored one when the producer's open transaction ends, or its next
-/// one begins (decision 0015).
+/// one begins (docs/internals/coordinators.md#transactions-of-release-012).
 /// </summary>
 internal enum FlushExemption : sbyte
 {

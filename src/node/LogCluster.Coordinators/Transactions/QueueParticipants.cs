@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// Names the queues in a transaction (decision 0037). The coordinator stores each as a partition of a topic that cannot exist, and its
-/// queue leader receives the outcome instead of a marker.
+/// Names the queues in a transaction (docs/internals/queues.md#queue-transactions). The coordinator stores each as a partition of a topic
+/// that cannot exist, and its queue leader receives the outcome instead of a marker.
 /// </summary>
 public static class QueueParticipants
 {

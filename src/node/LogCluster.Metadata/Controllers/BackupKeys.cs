@@ -7,7 +7,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>Defines the backup and restore settings (decision 0027), and rejects forbidden client changes to them. Pure.</summary>
+/// <summary>
+/// Defines the backup and restore settings (docs/internals/backup.md), and rejects forbidden client changes to them. Pure.
+/// </summary>
 public static class BackupKeys
 {
     public const string Prefix = "logcluster.backup.";

@@ -11,8 +11,9 @@ using static LogCluster.Protocol.StandbyRole;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides AlterStandby, the only request that changes a standby's role and topics (decision 0046). Each request names the current standby
-/// epoch, so a deposed coordinator changes nothing. Errors: FENCED_LEADER_EPOCH for outdated knowledge, and INVALID_REQUEST.
+/// Decides AlterStandby, the only request that changes a standby's role and topics (docs/internals/standby.md). Each request names the
+/// current standby epoch, so a deposed coordinator changes nothing. Errors: FENCED_LEADER_EPOCH for outdated knowledge, and
+/// INVALID_REQUEST.
 /// <code>
 /// None &lt;--fence, unfence--> Fenced            None, Fenced --start--> Following --stop--> None
 /// Following --switchover--> Switching --final sync point--> Promoting --topics visible--> Verifying --> None

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides which topics a standby hides and a fence closes (decision 0046). Both follow from the cluster's role and its name patterns, so
-/// one metadata record changes all topics together, including those that do not exist yet. Pure.
+/// Decides which topics a standby hides and a fence closes (docs/internals/standby.md). Both follow from the cluster's role and its name
+/// patterns, so one metadata record changes all topics together, including those that do not exist yet. Pure.
 /// </summary>
 public static class StandbyTopics
 {

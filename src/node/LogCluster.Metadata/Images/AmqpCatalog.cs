@@ -4,8 +4,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// The RabbitMQ users, tags, permissions, limits and global parameters of the cluster, stored as they were given (decision 0025).
-/// Immutable.
+/// The RabbitMQ users, tags, permissions, limits and global parameters of the cluster, stored as they were given
+/// (docs/internals/access.md#rabbitmq-permissions). Immutable.
 /// </summary>
 public sealed class AmqpCatalog
 {

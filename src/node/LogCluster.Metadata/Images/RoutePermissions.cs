@@ -7,7 +7,7 @@ namespace LogCluster.Metadata.Images;
 /// <summary>
 /// Defines the permissions for routes: reads and writes that the cluster performs continuously because a setting names a topic.
 /// These settings are an exchange's targets and source, and a group's dead-letter topic. The caller that names the topic owns the route,
-/// and requires its permissions for as long as it runs (decision 0022).
+/// and requires its permissions for as long as it runs (docs/internals/access.md#owners-of-background-work).
 /// </summary>
 public static class RoutePermissions
 {

@@ -3,7 +3,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>Names and encodes the settings that store a standby's state (decision 0046). Only the controller changes them. Pure.</summary>
+/// <summary>
+/// Names and encodes the settings that store a standby's state (docs/internals/standby.md). Only the controller changes them. Pure.
+/// </summary>
 public static class StandbyKeys
 {
     /// <summary>The cluster-wide setting with the <see cref="StandbyState"/>.</summary>

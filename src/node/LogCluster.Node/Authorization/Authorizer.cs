@@ -6,8 +6,8 @@ using LogCluster.Rules;
 namespace LogCluster.Node.Authorization;
 
 /// <summary>
-/// Authorizes callers by two kinds of grant: Kafka ACLs, and RabbitMQ tags and permissions (decision 0025). A DENY ACL overrides both.
-/// Requests use it through an <see cref="Access"/>. Thread-safe.
+/// Authorizes callers by two kinds of grant: Kafka ACLs, and RabbitMQ tags and permissions (docs/internals/access.md#rabbitmq-permissions).
+/// A DENY ACL overrides both. Requests use it through an <see cref="Access"/>. Thread-safe.
 /// </summary>
 /// <param name="policy">Null without <c>authorizer.class.name</c>: everybody may do everything.</param>
 public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)

@@ -4,8 +4,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Node.Authorization;
 
 /// <summary>
-/// The permissions that group operations require, for every protocol and tool (decision 0021). Each check returns null if the operation is
-/// allowed, and otherwise GROUP_AUTHORIZATION_FAILED or the error of <see cref="Access.CheckTopic"/>.
+/// The permissions that group operations require, for every protocol and tool (docs/internals/access.md#services). Each check returns null
+/// if the operation is allowed, and otherwise GROUP_AUTHORIZATION_FAILED or the error of <see cref="Access.CheckTopic"/>.
 /// </summary>
 public static class GroupAccess
 {

@@ -3,7 +3,9 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Node.Authorization;
 
-/// <summary>Applies a queue's permissions and limits to its backing topic and group (decision 0042). Thread-safe.</summary>
+/// <summary>
+/// Applies a queue's permissions and limits to its backing topic and group (docs/internals/access.md#queue-rules). Thread-safe.
+/// </summary>
 public interface IQueueStorageAccess
 {
     /// <summary>Returns whether a RabbitMQ permission grants an operation that no ACL allows or denies.</summary>

@@ -10,8 +10,9 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Detects whether a broker died together with the previous active controller (decision 0009). A timeout proves nothing, and a refused
-/// connection may come from a firewall or another machine. A broker therefore counts as dead in only two cases:
+/// Detects whether a broker died together with the previous active controller (docs/internals/replication.md#failure-detection). A timeout
+/// proves nothing, and a refused connection may come from a firewall or another machine. A broker therefore counts as dead in only two
+/// cases:
 /// <list type="bullet">
 /// <item>A voter refuses connections at its quorum address, which all voters must be able to reach. Alternatively, it has just closed its
 /// connection to this node and accepts no new one.</item>

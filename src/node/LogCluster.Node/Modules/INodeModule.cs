@@ -6,8 +6,8 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Node.Modules;
 
 /// <summary>
-/// Wires one feature into a node (decision 0041). A module is immutable, and several nodes may share it; its running state belongs to the
-/// parts that it installs. A node calls the methods in the order of their declaration.
+/// Wires one feature into a node (docs/internals/runtime.md#modules). A module is immutable, and several nodes may share it; its running
+/// state belongs to the parts that it installs. A node calls the methods in the order of their declaration.
 /// </summary>
 public interface INodeModule
 {

@@ -7,9 +7,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Refetches the logs of followers that may have missed a tombstone or transaction marker (decision 0040). The ordinary fetcher fills a
-/// replacement log, so replication throttles apply. The old log remains available for an unclean election. <see cref="Add"/> is
-/// thread-safe; the repair loop calls the other methods.
+/// Refetches the logs of followers that may have missed a tombstone or transaction marker
+/// (docs/internals/replication.md#refetch-after-compaction). The ordinary fetcher fills a replacement log, so replication throttles apply.
+/// The old log remains available for an unclean election. <see cref="Add"/> is thread-safe; the repair loop calls the other methods.
 /// <code>
 /// Waiting --a leader exists, and the disk has space--> Fetching
 /// Fetching --new leader epoch, new compaction mark, directory move or disk fault--> Waiting; the replacement is discarded

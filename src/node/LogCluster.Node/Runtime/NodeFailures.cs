@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// Logs and counts unexpected failures. The reporting unit recovers or is disabled, and the rest of the node continues (decision 0012). A
-/// repeated failure is logged once per minute, with a count. Thread-safe.
+/// Logs and counts unexpected failures. The reporting unit recovers or is disabled, and the rest of the node continues
+/// (docs/internals/runtime.md#failure-domains). A repeated failure is logged once per minute, with a count. Thread-safe.
 /// </summary>
 /// <param name="observer">Sees every failure. In the simulator a failure without a cause is a defect.</param>
 public sealed partial class NodeFailures(
@@ -86,7 +86,9 @@ public sealed partial class NodeFailures(
     private partial void LogUnexpectedFailure(Exception reason, FailureDomain domain, string unit, int count);
 }
 
-/// <summary>The units of a node that can fail independently. Decision 0012 describes the impact and recovery of each.</summary>
+/// <summary>
+/// The units of a node that can fail independently. The Node README describes the impact and recovery of each.
+/// </summary>
 public enum FailureDomain
 {
     /// <summary>A request, its response, or the connection that carries them.</summary>

@@ -58,7 +58,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
 
     /// <summary>
     /// Adds or verifies a <c>__consumer_offsets</c> partition as <see cref="AddOrVerifyAsync"/> does, and asks whether its transaction
-    /// is exempt from flushes (decision 0015).
+    /// is exempt from flushes (docs/internals/coordinators.md#transactions-of-release-012).
     /// </summary>
     public async Task<OffsetsGrant> ClaimOffsetsAsync(
         TransactionalProducer producer,

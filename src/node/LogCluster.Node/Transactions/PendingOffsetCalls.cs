@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Transactions;
 
 /// <summary>
-/// The calls between group and transaction coordinators for a transaction with a <c>FlushExemption</c> of release 0.12 (decision 0015).
-/// No other transaction uses them. Thread-safe.
+/// The calls between group and transaction coordinators for a transaction with a <c>FlushExemption</c> of release 0.12
+/// (docs/internals/coordinators.md#transactions-of-release-012). No other transaction uses them. Thread-safe.
 /// </summary>
 public sealed class PendingOffsetCalls(GroupCoordinator groups, TransactionCoordinator transactions, LeaderRouter router, ILogger logger)
 {

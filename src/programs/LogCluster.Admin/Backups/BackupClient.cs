@@ -5,8 +5,8 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Backups;
 
 /// <summary>
-/// Sends backup and restore requests to the current backup coordinator (decision 0027). Describing requires DESCRIBE on the cluster, and
-/// other calls require ALTER. Throws <see cref="AdminException"/> on failure, or if the cluster runs Apache Kafka.
+/// Sends backup and restore requests to the current backup coordinator (docs/internals/backup.md). Describing requires DESCRIBE on the
+/// cluster, and other calls require ALTER. Throws <see cref="AdminException"/> on failure, or if the cluster runs Apache Kafka.
 /// </summary>
 public sealed class BackupClient(Cluster cluster)
 {

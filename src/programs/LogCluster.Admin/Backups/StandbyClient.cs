@@ -5,7 +5,7 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Backups;
 
 /// <summary>
-/// Operates a standby cluster (decision 0046). Describing requires DESCRIBE on the cluster, and commands require ALTER. Throws
+/// Operates a standby cluster (docs/internals/standby.md). Describing requires DESCRIBE on the cluster, and commands require ALTER. Throws
 /// <see cref="AdminException"/> on failure.
 /// </summary>
 public sealed class StandbyClient(Cluster cluster)

@@ -6,8 +6,9 @@ using LogCluster.Admin.Exchanges;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Makes the caller the owner of an exchange's or group's ownerless deliveries, by reapplying their settings (decision 0022). Deliveries
-/// that have an owner are unchanged, so a tenant's binding never gains an operator's permissions.
+/// Makes the caller the owner of an exchange's or group's ownerless deliveries, by reapplying their settings
+/// (docs/internals/access.md#owners-of-background-work). Deliveries that have an owner are unchanged, so a tenant's binding never gains an
+/// operator's permissions.
 /// </summary>
 public sealed class WorkTakeover(AdminClient admin, ResourceName work)
 {

@@ -4,8 +4,8 @@ namespace LogCluster.Server.Metrics;
 
 /// <summary>
 /// Exposes a node's metrics through prometheus-net, with Prometheus naming: snake case, unit suffix, and <c>_total</c> for counters. Values
-/// are copied to the registry only during a scrape, so client requests incur no extra cost (decision 0014). Thread-safe: scrapes are
-/// serialized.
+/// are copied to the registry only during a scrape, so client requests incur no extra cost (docs/internals/runtime.md#metrics).
+/// Thread-safe: scrapes are serialized.
 /// </summary>
 internal sealed class PrometheusBridge : IDisposable
 {

@@ -4,7 +4,7 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
 /// Stores each group's recent offset resets and deletions. Every entry has a unique record key, so it survives compaction and the group's
-/// deletion (decision 0019).
+/// deletion (docs/internals/coordinators.md#offset-history).
 /// </summary>
 internal sealed class ResetHistory
 {

@@ -6,8 +6,8 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.RocketMq;
 
 /// <summary>
-/// Tracks the members and queue locks of a classic group whose protocol is <c>rocketmq</c> (decision 0045). RocketMQ clients allocate
-/// queues themselves, so the group never rebalances. Each command changes this model, and then stores it as the group record.
+/// Tracks the members and queue locks of a classic group whose protocol is <c>rocketmq</c> (docs/internals/rocketmq.md). RocketMQ clients
+/// allocate queues themselves, so the group never rebalances. Each command changes this model, and then stores it as the group record.
 /// <code>
 /// member state    condition                              effect
 /// connected       a node reported it in the last 10 s    it is in the member list
