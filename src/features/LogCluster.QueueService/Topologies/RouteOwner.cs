@@ -7,8 +7,7 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// The owner of a binding or an alternate exchange. A route that was declared under a RabbitMQ permission belongs to its virtual host. Any
-/// other route works only while the user who last declared it has the required ACLs (docs/internals/access.md#owners-of-background-work and
-/// 0025).
+/// other route works only while the user who last declared it has the required ACLs (docs/internals/access.md#owners-of-background-work).
 /// </summary>
 /// <param name="owner">The stored form: a caller, optionally marked by <see cref="ForVirtualHost"/>; empty without an authorizer.</param>
 internal sealed class RouteOwner(string owner)

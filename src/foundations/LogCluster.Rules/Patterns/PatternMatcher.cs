@@ -2,7 +2,7 @@ namespace LogCluster.Rules.Patterns;
 
 /// <summary>
 /// Matches whole texts against a client's regular expression in RE2's syntax. It counts its steps, so no pattern and no text costs more
-/// than the caller allows. docs/internals/protocol.md#regular-expressions says why this is not <c>Regex</c>. Not thread-safe.
+/// than the caller allows. <c>Regex</c> has no such limit (docs/internals/protocol.md#regular-expressions). Not thread-safe.
 /// </summary>
 /// <remarks>
 /// A text resumes where it differs from the previous one. So sorted names pay once for a common prefix, along which a list of hundreds of

@@ -32,7 +32,8 @@ internal static class BackupApi
                         topic.SizeBytes,
                         topic.TimeMs,
                         topic.Queue,
-                        present.Contains(topic.Name)
+                        present.Contains(topic.Name),
+                        topic.IsDamaged
                     ),
                 ],
                 [.. status.Unreleased]
@@ -47,7 +48,17 @@ public sealed record BackupView(string State, string Text, DeletedTopicRow[] Del
 /// <summary>A topic that a restore can bring back, as it was so many seconds ago.</summary>
 /// <param name="Queue">The AMQP queue that owned the topic; empty for other topics.</param>
 /// <param name="IsNameInUse">Whether a topic of this name exists again, because it was restored or recreated.</param>
-public sealed record DeletedTopicRow(string Name, string Id, double AgeSeconds, long Bytes, long TimeMs, string Queue, bool IsNameInUse)
+/// <param name="IsDamaged">Whether objects of the last copy are missing, so that a restore is incomplete.</param>
+public sealed record DeletedTopicRow(
+    string Name,
+    string Id,
+    double AgeSeconds,
+    long Bytes,
+    long TimeMs,
+    string Queue,
+    bool IsNameInUse,
+    bool IsDamaged
+)
 {
     /// <summary>The command that restores a queue, which the console cannot do; null for other topics.</summary>
     public string? Command => Queue.Length == 0 ? null : $"logctl restore queue {SafeText.Arguments(Queue)}";

@@ -44,7 +44,7 @@ function Restorable({ label, title, rows }: { label: string; title: string; rows
         pageRows={pageRows}
         keyOf={(row) => row.id}
         columns={[
-          [title, (row) => row.name, "prose"],
+          [title, (row) => (row.isDamaged ? `${row.name} (the backup is damaged)` : row.name), "prose"],
           ["Size", (row) => row.bytes, asSize],
           ["Backup age", (row) => row.ageSeconds, asDuration],
           ["Restore", (row) => (row.command ? <code>{row.command}</code> : <RestoreTopic label="Restore" deleted={row} />), "action"],
