@@ -64,6 +64,20 @@ test("an open dialog keeps its consumer while the list changes, and a double cli
   expect(requests).toBe(1);
 });
 
+test("the consumer that hangs has the oldest delivery", async ({ page }) => {
+  const [stuck, idle] = [await openChannel("stuck-worker"), await openChannel("idle-worker")];
+  await stuck.channel.assertQueue("reports");
+  await publish(stuck.channel, "reports", "a", "b");
+  await stuck.channel.consume("reports", () => {});
+  await expect.poll(() => depthOf(stuck.channel, "reports")).toBe(0);
+  await idle.channel.consume("reports", () => {});
+  await page.goto("/queue?name=reports&vhost=/");
+  const figuresOf = (name: string) => row(page, "Consumers", name).locator("td.number");
+  await expect(figuresOf("stuck-worker")).toHaveText(["2", /^[\d.]+ s$/, "no limit"]);
+  await expect(figuresOf("idle-worker")).toHaveText(["0", "–", "no limit"]);
+  expect(await cluster.logctl("queues consumers reports -o jsonl")).toMatch(/"stuck-worker","unacked":2,"oldestDeliverySeconds":\d/);
+});
+
 test("a policy and a shorter retention show what they delete, and require a confirmation", async ({ page }) => {
   const { channel } = await openChannel();
   await channel.assertQueue("backlog");

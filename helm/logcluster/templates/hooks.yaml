@@ -18,7 +18,7 @@ data:
 {{- if and (or .Values.topics .Values.groups) (not .Values.stopped) }}
 ---
 {{ include "logcluster.job" (dict "root" . "name" "topics" "when" "post-install,post-upgrade" "phase" "PostSync" "retries" 6 "weight" "5" "files" $name
-  "command" (list "logctl" "topics" "apply" "/etc/logcluster/topics.json" "--wait" "2m")) }}
+  "command" (list "logctl" "topics" "apply" "/etc/logcluster/topics.json" "--wait" "2m" "--execute")) }}
 {{- end }}
 {{- if and .Values.users (not .Values.stopped) }}
 ---

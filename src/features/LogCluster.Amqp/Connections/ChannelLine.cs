@@ -61,7 +61,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
                 IsTransactional = open.Publisher.IsTransactional,
                 Prefetch = open.Consumers.Prefetch,
                 Unacknowledged = open.Consumers.Unsettled.All.Count(),
-                Consumers = [.. open.Consumers.All.Select(consumer => consumer.Facts)],
+                Consumers = [.. open.Consumers.Describe()],
             };
 
     public void Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message) =>

@@ -178,6 +178,10 @@ internal sealed class ConnectionCalls(ApiCall call)
                 ["ack_required"] = !Consumer.NoAck,
                 ["exclusive"] = Consumer.IsExclusive,
                 ["prefetch_count"] = Consumer.Prefetch,
+                // RabbitMQ lacks these three fields.
+                ["client_name"] = ClientProperty("connection_name") ?? ClientProperty("container_id"),
+                ["messages_unacknowledged"] = Consumer.Unacknowledged < 0 ? null : Consumer.Unacknowledged,
+                ["oldest_delivery_age_ms"] = Consumer.OldestDeliveryAgeMs < 0 ? null : Consumer.OldestDeliveryAgeMs,
                 ["active"] = Consumer.IsActive,
                 ["activity_status"] =
                     !Consumer.IsActive ? "waiting"
@@ -195,5 +199,7 @@ internal sealed class ConnectionCalls(ApiCall call)
                     ["peer_port"] = Connection.PeerPort,
                 },
             };
+
+        private string? ClientProperty(string name) => new FieldTable(Connection.ClientProperties).Find(name)?.Text;
     }
 }

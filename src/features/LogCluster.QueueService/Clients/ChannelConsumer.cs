@@ -40,7 +40,9 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
     /// <summary>The consumer's acknowledgement timeout; null to use the queue's.</summary>
     public long? TimeoutMs { get; } = request.Arguments.Find(TimeoutArgument)?.Integer;
 
-    public SurveyResult.ConsumerFacts Facts =>
+    /// <summary>Describes the consumer for the management API.</summary>
+    /// <param name="oldestDeliveryAgeMs">The age of its oldest unacknowledged delivery; -1 without one.</param>
+    public SurveyResult.ConsumerFacts FactsWith(long oldestDeliveryAgeMs) =>
         new()
         {
             Tag = Tag,
@@ -48,6 +50,8 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             LeaderSession = Feeds is [var first, ..] ? first.LeaderSession.Id : default,
             Queue = queue.Id,
             Prefetch = prefetch,
+            Unacknowledged = UnsettledCount,
+            OldestDeliveryAgeMs = oldestDeliveryAgeMs,
             NoAck = NoAck,
             Arguments = (
                 Selector.Length == 0 ? Arguments : FieldTable.Of([.. Arguments.Fields, Field.Of("selector", Excerpt.Of(Selector))])

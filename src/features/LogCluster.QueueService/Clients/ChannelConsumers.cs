@@ -495,6 +495,16 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         _getNoAck = null;
     }
 
+    /// <summary>Describes the consumers for the management API.</summary>
+    public IEnumerable<SurveyResult.ConsumerFacts> Describe()
+    {
+        var agesMs = Unsettled
+            .All.Where(delivery => delivery.Consumer is not null)
+            .DistinctBy(delivery => delivery.Consumer)
+            .ToDictionary(oldest => oldest.Consumer!, oldest => Node.MonotonicMs - oldest.DeliveredAtMs);
+        return All.Select(consumer => consumer.FactsWith(agesMs.GetValueOrDefault(consumer, -1)));
+    }
+
     private void Track(UnsettledDelivery delivery, bool noAck)
     {
         if (noAck)
@@ -504,6 +514,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         }
 
         var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.LeaderSession.Options.ConsumerTimeoutMs ?? _defaultTimeoutMs;
+        delivery.DeliveredAtMs = Node.MonotonicMs;
         delivery.TimeoutAtMs = timeoutMs < 0 ? long.MaxValue : Node.MonotonicMs + timeoutMs;
         Unsettled.Add(delivery);
         delivery.Consumer?.UnsettledCount += 1;

@@ -88,6 +88,9 @@ internal sealed record UnsettledDelivery(ulong Tag, LeaderSession LeaderSession,
     /// <summary>Whether the message is or was a dead letter, and has an absolute expiry time.</summary>
     public bool HasIgnoredExpiry { get; init; }
 
+    /// <summary>The time of the delivery, on the monotonic clock.</summary>
+    public long DeliveredAtMs { get; set; }
+
     /// <summary>The acknowledgement deadline, on the monotonic clock.</summary>
     public long TimeoutAtMs { get; set; }
 }

@@ -58,7 +58,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// <summary>Whether the link has closed, but must still be flushed because a transaction has its messages.</summary>
     public bool IsRetained => !_consumers.DeferredClose.IsCompleted;
 
-    public IEnumerable<SurveyResult.ConsumerFacts> Facts => _consumers.All.Select(consumer => consumer.Facts);
+    public IEnumerable<SurveyResult.ConsumerFacts> Facts => _consumers.Describe();
 
     bool IConsumerChannel.IsOutputFull => Credit == 0 || !_owner.IsOpen || _owner.IsCongested;
 
