@@ -33,9 +33,10 @@ internal sealed class AzureConnector(AzureAddress location, Func<string, string?
         }
         catch (Exception e) when (e is FormatException or ArgumentException)
         {
-            // The SDK's message may quote a secret.
             var form = connectionString is null ? "an HTTPS URL, and the identity variables must be complete" : "a connection string";
+#pragma warning disable MA0054 // The SDK's message may quote a secret.
             throw new IOException($"{location} cannot be used: {variable} must be {form}");
+#pragma warning restore MA0054
         }
 
         // A custom domain has no account name.

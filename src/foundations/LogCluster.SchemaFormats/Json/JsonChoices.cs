@@ -21,7 +21,7 @@ internal sealed class JsonChoices
         Discriminator = first.Required.Order(StringComparer.Ordinal).FirstOrDefault(name => ConstantsOf(first, name) is not null);
         _unindexed = [.. branches.Where(branch => ConstantsOf(branch, Discriminator) is null)];
         _byConstant = branches
-            .SelectMany(branch => ConstantsOf(branch, Discriminator) ?? [], (branch, constant) => (branch, constant))
+            .SelectMany(branch => ConstantsOf(branch, Discriminator) ?? [], (branch, constant) => (branch, constant: constant.Key))
             .ToLookup(one => one.constant, one => one.branch, StringComparer.Ordinal);
     }
 
@@ -37,11 +37,11 @@ internal sealed class JsonChoices
     private static JsonRule Resolve(JsonRule rule) =>
         rule is { Values: null, Required.Count: 0, DynamicReference: null } && rule["$ref"].Count == 1 ? rule["$ref"].GetAt(0).Value : rule;
 
-    private static IEnumerable<string>? ConstantsOf(JsonRule branch, string? property)
+    private static Dictionary<string, JsonElement>? ConstantsOf(JsonRule branch, string? property)
     {
         var rule = Resolve(branch);
         if (property is null)
-            return rule.Values?.Keys;
-        return rule.Required.Contains(property) && rule["properties"].TryGetValue(property, out var part) ? part.Values?.Keys : null;
+            return rule.Values;
+        return rule.Required.Contains(property) && rule["properties"].TryGetValue(property, out var part) ? part.Values : null;
     }
 }
