@@ -3,6 +3,7 @@ using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
+using static LogCluster.Wording.StandbyText;
 
 namespace LogCluster.Cli.Commands.Backups;
 
@@ -12,7 +13,7 @@ internal static class StandbyOutput
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(15);
 
     public static string CountOf(StandbyReport report) =>
-        CountOf(report.Topics.Count(topic => !topic.IsOfQueue), report.Topics.Count(topic => topic.IsOfQueue));
+        StandbyText.CountOf(report.Topics.Count(topic => !topic.IsOfQueue), report.Topics.Count(topic => topic.IsOfQueue));
 
     /// <summary>Returns a callback that periodically says what a long command is waiting for.</summary>
     public static Action<StandbyReport> ProgressOf(CommandContext context)
@@ -35,29 +36,12 @@ internal static class StandbyOutput
             {
                 var isBlocked = topic.Status == CopyStatus.Blocked;
                 var state = Shown.Status(topic.Problem.Length > 0, topic.Status.ToString().ToLowerInvariant());
-                rows.Write(
-                    topic.Name,
-                    state,
-                    isBlocked ? null : topic.LagOffsets,
-                    Shown.Bytes(topic.SizeBytes),
-                    isBlocked ? $"{topic.Problem}; run logctl standby resync {topic.Name}" : topic.Problem
-                );
+                rows.Write(topic.Name, state, isBlocked ? null : topic.LagOffsets, Shown.Bytes(topic.SizeBytes), ProblemOf(topic));
             }
         }
 
-        Say(context, RoleOf(report.State));
-        if (report.State is { Role: StandbyRole.None or StandbyRole.Verifying, Promotion: { IsDecided: true } last })
-            ShowOutcome(context, last);
-        if (report.State.Role != StandbyRole.Promoting && FenceOf(report.State) is { } fence)
-            Say(context, fence);
-        if (report.PointTimeMs >= 0)
-            Say(
-                context,
-                $"The last sync point is {Units.Duration(report.PointAgeMs / 1000.0)} old. "
-                    + $"A failover now loses at most the writes since {TimeText.ToIso(report.PointTimeMs)}"
-                    + (report.Topics.Exists(topic => topic.Problem.Length > 0) ? ", except in the topics with a problem." : ".")
-            );
-        Conclude(context, report, [.. report.Problems, report.IsReady ? null : RemainderOf(report), RetryOf(report)]);
+        foreach (var sentence in StatusOf(report))
+            Say(context, sentence);
     }
 
     /// <summary>Shows what <c>start</c> or <c>resync</c> keeps, discards and copies.</summary>
@@ -98,7 +82,8 @@ internal static class StandbyOutput
         }
 
         var outcome = report.State.Promotion!;
-        ShowOutcome(context, outcome);
+        foreach (var sentence in OutcomeOf(outcome))
+            Say(context, sentence);
         Say(
             context,
             !outcome.IsDecided ? RoleOf(report.State)
@@ -124,63 +109,4 @@ internal static class StandbyOutput
             Say(context, sentence);
         return ExitCode.Done;
     }
-
-    private static void ShowOutcome(CommandContext context, StandbyState.PromotionOutcome outcome)
-    {
-        if (outcome.IsDecided)
-        {
-            var origin =
-                outcome.PointTimeMs < 0 ? "without a sync point."
-                : outcome.IsSwitchover ? $"from the final sync point of {TimeText.ToIso(outcome.PointTimeMs)}."
-                : $"from the sync point of {TimeText.ToIso(outcome.PointTimeMs)}. Kept {Plural.Of(outcome.KeptOffsets, "later record")}; "
-                    + "any other later writes are lost.";
-            Say(context, $"Promoted {CountOf(outcome.TopicCount, outcome.QueueCount)} {origin}");
-        }
-
-        if (outcome.DiscardedOffsets > 0)
-            Say(
-                context,
-                $"Discarded {Plural.Of(outcome.DiscardedOffsets, "record")} to keep transactions whole, "
-                    + "and saved them as *.log.truncated in the log directories."
-            );
-        foreach (var sentence in outcome.Notes.Concat(outcome.Problems.Select(problem => $"Problem: {problem}")))
-            Say(context, sentence);
-    }
-
-    private static string CountOf(int topicCount, int queueCount) =>
-        $"{Plural.Of(topicCount, "topic")} and {Plural.Of(queueCount, "queue")}";
-
-    private static string SourceOf(StandbyState state) =>
-        $"{(state.IsKafka ? "Kafka" : "LogCluster")} cluster {state.SourceClusterId} at {state.Source}";
-
-    private static string? FenceOf(StandbyState state) =>
-        state.AwaitsFence
-            ? $"This cluster fences {state.Source} as soon as it responds. To cancel that, run: logctl standby stop --execute"
-            : null;
-
-    private static string? RetryOf(StandbyReport report) => report.RetryReason.Length > 0 ? $"Retrying: {report.RetryReason}." : null;
-
-    private static string? RemainderOf(StandbyReport report)
-    {
-        var topics = report.Topics.FindAll(topic => topic.Status != CopyStatus.Blocked);
-        return topics.Sum(topic => topic.LagOffsets) is > 0 and var count
-            ? $"Copied {Units.Size(topics.Sum(topic => topic.SizeBytes))}; "
-                + $"{Plural.Of(count, "offset")} and about {Units.Size(topics.Sum(topic => topic.RemainingBytes))} remain."
-            : null;
-    }
-
-    private static string RoleOf(StandbyState state) =>
-        state.Role switch
-        {
-            StandbyRole.None => "This cluster is not a standby.",
-            StandbyRole.Fenced => "This cluster is fenced, and rejects writes. To follow the new primary, run: logctl standby start SOURCE",
-            StandbyRole.Following => $"Following {SourceOf(state)}.",
-            StandbyRole.Switching => $"Switching over from {SourceOf(state)}.",
-            StandbyRole.Cancelling =>
-                "A switchover has failed. The source may reject writes until this cluster reaches it, or until you run there: "
-                    + "logctl standby unfence --execute",
-            _ when state.Promotion is { IsCompared: true } =>
-                "This cluster is promoted, except for the listed topics. Each is promoted when its replicas return.",
-            _ => "This cluster is being promoted.",
-        };
 }
