@@ -21,7 +21,7 @@ internal sealed class JsonChoices
         Discriminator = first.Required.Order(StringComparer.Ordinal).FirstOrDefault(name => ConstantsOf(first, name) is not null);
         _unindexed = [.. branches.Where(branch => ConstantsOf(branch, Discriminator) is null)];
         _byConstant = branches
-            .SelectMany(branch => ConstantsOf(branch, Discriminator) ?? [], (branch, constant) => (branch, constant: constant.Key))
+            .SelectMany(branch => ConstantsOf(branch, Discriminator)?.Keys.AsEnumerable() ?? [], (branch, constant) => (branch, constant))
             .ToLookup(one => one.constant, one => one.branch, StringComparer.Ordinal);
     }
 
