@@ -49,7 +49,7 @@ public sealed class ReferencePageTests
         ("topic", ["standby.topic.blocked"]),
         ("cause, topic", ["log.removals"]),
         ("", ["rocketmq.connections", "rocketmq.messages.received", "rocketmq.messages.delivered"]),
-        ("request, result", ["rocketmq.requests"]),
+        ("request, result", ["rocketmq.requests", "rocketmq.grpc.requests"]),
         ("result", ["amqp.transactions"]),
         ("operation", ["remote.transferred", "amqp.internal.requests"]),
         ("listener", ["certificate.expiration.timestamp"]),
@@ -142,6 +142,7 @@ public sealed class ReferencePageTests
             ("listeners", "PLAINTEXT://127.0.0.1:0"),
             ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"),
             ("rocketmq.listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("rocketmq.grpc.listeners", "PLAINTEXT://127.0.0.1:0"),
             ("logcluster.remote.log.storage.url", "bucket"),
             ("schema.registry.listener", ":0")
         );
@@ -159,7 +160,10 @@ public sealed class ReferencePageTests
                 new Random(1),
                 NullLoggerFactory.Instance,
                 metrics
-            );
+            )
+            {
+                Modules = ServerModules.Default,
+            };
             await Task.Run(() => node.StartAsync(directory.FullName));
             await node.RefreshMetricsAsync();
             metrics.Collect(family => rows.Add(RowOf(family)));
