@@ -194,8 +194,9 @@ public sealed class OfflineStateTests
             area == "users" ? "alice"
             : page == "/api/group" ? Workers
             : Readers;
+        var key = area == "group" ? "share.retry.backoff.ms" : "retention.ms";
         return $"{path}?name={name}&id={(area == "transactions" ? Copier : "later")}&startedMs={startedMs}"
-            + "&partition=0&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F&count=2&scope=Topic";
+            + $"&partition=0&topic=orders&target=orders&to=0&isHeld=true&key={key}&value=1000&vhost=%2F&count=2&scope=Topic";
     }
 
     private static string NameOn(int partition, string stem) =>
