@@ -65,6 +65,7 @@ internal sealed class Logctl
 
     public static bool RunsUntilInterrupted(string line) =>
         line.EndsWith("logctl console", StringComparison.Ordinal)
+        || line.EndsWith("logctl console --read-only", StringComparison.Ordinal)
         || line.Contains("--follow", StringComparison.Ordinal)
         || line.Contains("--watch", StringComparison.Ordinal);
 
