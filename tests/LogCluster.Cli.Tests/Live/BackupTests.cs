@@ -62,5 +62,20 @@ public sealed class BackupTests : IDisposable
         Assert.Contains(Words, $"{await logctl.RunAsync("health")}", StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_status_fails_for_a_problem_before_the_backup_is_late()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create orders");
+        await logctl.LinesAsync($"backup start {_directory.Path} --include orders --lag 1d");
+        await logctl.LinesAsync("backup now");
+        await logctl.LinesAsync("backup status");
+
+        await logctl.LinesAsync("config alter broker --set logcluster.backup.topics.include=mistyped");
+        await logctl.RunAsync("backup now");
+        Assert.Contains("select no topic", $"{(await logctl.RunAsync("backup status")).EndedWith(1)}", StringComparison.Ordinal);
+    }
+
     public void Dispose() => _directory.Dispose();
 }
