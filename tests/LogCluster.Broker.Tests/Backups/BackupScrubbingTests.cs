@@ -60,6 +60,33 @@ public sealed class BackupScrubbingTests
     }
 
     [Fact]
+    public void A_new_coordinator_reports_a_corrupt_last_copy_without_scrubbing_again()
+    {
+        using var cluster = WithOnePack();
+        Action repair = null!;
+        cluster.Run(1, async connection =>
+        {
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            repair = Damage(cluster, "flipped");
+            await cluster.Delay(ScrubTime);
+        });
+        cluster.RestartWith(new());
+        cluster.Run(async () =>
+        {
+            // The store fails every read of the pack, so only the stored finding can explain the status.
+            cluster.Bucket.Faults = (key, _) => key.EndsWith(".pack", StringComparison.Ordinal) ? BucketFault.Refuses : BucketFault.None;
+            await cluster.Delay(TimeSpan.FromSeconds(20));
+            Assert.True(await IsLostAsync(cluster));
+
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+            repair();
+            await cluster.BackUpAsync();
+            Assert.False(await IsLostAsync(cluster));
+        });
+    }
+
+    [Fact]
     public void Restoring_the_intact_records_ends_the_report()
     {
         using var cluster = WithOnePack();

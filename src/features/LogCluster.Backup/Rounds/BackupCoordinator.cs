@@ -91,10 +91,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
     {
         try
         {
-            var epoch =
-                Epoch is { } known && known.IsCurrent() && await known.CanContinueAsync()
-                    ? known
-                    : _epoch = await BackupEpoch.BeginAsync(node, _writer, _epoch);
+            var epoch = Epoch is { } known && known.IsCurrent() && await known.CanContinueAsync() ? known : await BeginEpochAsync();
             var point = await WritePointAsync(epoch);
             _problem = "";
             // Both of the following steps delete data, so the restore point must be in the repository.
@@ -110,6 +107,13 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             await ReleaseAsync(copied: []);
             return (false, _problem);
         }
+    }
+
+    private async Task<BackupEpoch> BeginEpochAsync()
+    {
+        var epoch = await BackupEpoch.BeginAsync(node, _writer, _epoch);
+        Maintenance.LoadFindings(epoch.Newest);
+        return _epoch = epoch;
     }
 
     private async Task<RestorePoint> WritePointAsync(BackupEpoch epoch)
@@ -132,6 +136,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
                 point.DeletedLogs = await steps.ReadDeletedLogsAsync();
             if (!epoch.IsCurrent())
                 throw new RetryLaterException("another broker has taken over");
+            Maintenance.SaveFindings(point);
             await epoch.WriteAsync(round, point, monotonicMs, isRequested: requestedCount > _servedCount);
         }
         catch (Exception e) when (e.IsTransient() && epoch.IsCurrent())

@@ -97,6 +97,20 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         return [.. topics.Values];
     }
 
+    /// <summary>Stores the known damage in a restore point, so that it outlives this coordinator.</summary>
+    public void SaveFindings(RestorePoint point)
+    {
+        point.CorruptExtents = _scrubber.Save();
+        point.LostCopies = [.. _lost.Select(copy => new LostCopy { TopicId = copy.TopicId, TimeMs = copy.TimeMs })];
+    }
+
+    /// <summary>Adopts the damage that the newest restore point records, at the start of an epoch.</summary>
+    public void LoadFindings(RestorePoint point)
+    {
+        _scrubber.Load(point.CorruptExtents);
+        _lost = [.. _lost, .. point.LostCopies.Select(copy => (copy.TopicId, copy.TimeMs))];
+    }
+
     /// <summary>Clears the pending maintenance results that a newly written restore point includes.</summary>
     public void OnWritten(RestorePoint previous, RestorePoint point)
     {
@@ -244,9 +258,13 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         foreach (var topic in point.Topics)
             ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
         var lost = await collector.FindLostAsync();
-        if (lost.FindAll(item => !_lost.Contains((item.TopicId, item.TimeMs))) is [_, ..] found)
-            node.Log.LogLastBackupDamaged(Excerpt.OfNames([.. found.Select(item => item.Name).Distinct(StringComparer.Ordinal)]));
+        var found = lost.FindAll(item => !_lost.Contains((item.TopicId, item.TimeMs)));
         _lost = [.. lost.Select(item => (item.TopicId, item.TimeMs))];
+        if (found.Count == 0)
+            return;
+        node.Log.LogLastBackupDamaged(Excerpt.OfNames([.. found.Select(item => item.Name).Distinct(StringComparer.Ordinal)]));
+        // The next restore point stores the finding.
+        wake();
     }
 
     /// <summary>Returns the times of the restore points that running restores are reading, or that previews have selected.</summary>

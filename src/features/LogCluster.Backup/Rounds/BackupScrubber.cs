@@ -21,6 +21,9 @@ internal sealed class BackupScrubber(BackupContext node)
     /// <summary>The number of failed reads that ends a run. While that many packs wait for a retry, no further slice starts.</summary>
     private const int FailuresMax = 16;
 
+    /// <summary>The number of findings that a restore point stores. Scrubbing rediscovers the others.</summary>
+    private const int SavedFindingsMax = 10_000;
+
     /// <summary>The delay of the first run, and of a retry.</summary>
     private const long PauseMs = 10 * TimeSpan.MillisecondsPerMinute;
 
@@ -58,6 +61,40 @@ internal sealed class BackupScrubber(BackupContext node)
     {
         _hasNewFindings = false;
         return GetFindings();
+    }
+
+    /// <summary>Returns the findings for a restore point. Topics take turns, so the limit leaves every damaged topic a finding.</summary>
+    public List<CorruptExtent> Save() =>
+        [
+            .. CopyFindings()
+                .GroupBy(one => one.Key.TopicId)
+                .SelectMany(topic => topic.Index())
+                .OrderBy(one => one.Index)
+                .Take(SavedFindingsMax)
+                .Select(one => new CorruptExtent
+                {
+                    TopicId = one.Item.Key.TopicId,
+                    Pack = one.Item.Value.Pack,
+                    Position = one.Item.Value.Position,
+                    LengthBytes = one.Item.Value.LengthBytes,
+                    Checksum = one.Item.Value.Checksum,
+                }),
+        ];
+
+    /// <summary>Adds the findings that a previous coordinator has saved.</summary>
+    public void Load(List<CorruptExtent> saved)
+    {
+        foreach (var one in saved)
+        {
+            var extent = new Extent
+            {
+                Pack = one.Pack,
+                Position = one.Position,
+                LengthBytes = one.LengthBytes,
+                Checksum = one.Checksum,
+            };
+            Record(one.TopicId, extent, isCorrupt: true);
+        }
     }
 
     /// <summary>Drops the findings that no retained restore point references.</summary>
@@ -167,7 +204,7 @@ internal sealed class BackupScrubber(BackupContext node)
     private async Task ReadPackAsync(BackupArchive archive, (Uuid TopicId, List<Extent> Extents) pack)
     {
         await foreach (var loaded in new ExtentReader(archive, pack.TopicId, node.Memory).ReadAsync(pack.Extents))
-            Record(ExtentId.Of(pack.TopicId, loaded.Extent), loaded);
+            Record(pack.TopicId, loaded.Extent, isCorrupt: loaded.Damage is not null);
     }
 
     private static IEnumerable<(Uuid TopicId, List<Extent> Extents)> PacksOf(Dictionary<ExtentId, Extent> extents) =>
@@ -181,11 +218,12 @@ internal sealed class BackupScrubber(BackupContext node)
             return new(_corrupt);
     }
 
-    private void Record(ExtentId id, LoadedExtent loaded)
+    private void Record(Uuid topicId, Extent extent, bool isCorrupt)
     {
+        var id = ExtentId.Of(topicId, extent);
         lock (_lock)
         {
-            if (loaded.Damage is null ? _corrupt.Remove(id) : _corrupt.TryAdd(id, loaded.Extent))
+            if (isCorrupt ? _corrupt.TryAdd(id, extent) : _corrupt.Remove(id))
                 _hasNewFindings = true;
         }
     }
