@@ -200,6 +200,32 @@ public sealed class CommandSafetyTests
         });
     }
 
+    [Fact]
+    public void A_failback_does_not_turn_broker_defaults_into_topic_settings()
+    {
+        using var east = BackedUpCluster.WithBackup(
+            1,
+            ("logcluster.backup.url", ""),
+            ("compression.type", "zstd"),
+            ("log.roll.ms", "60000")
+        );
+        using var west = east.Peer(1, ("compression.type", "lz4"), ("log.roll.ms", "70000"));
+        east.Run(async () =>
+        {
+            await (await east.ConnectAsync(1)).CreateTopicAsync(Name);
+            await west.FollowAsync(east);
+            await west.PromoteAsync(StandbyCommand.Switchover);
+            Assert.Equal("zstd", west.Image.ConfigsOf(ConfigResource.Topic(Name))["compression.type"]);
+            await west.AlterAsync(ConfigResource.Topic(Name), ("segment.ms", "80000"));
+
+            await east.SyncAsync();
+            await east.PromoteAsync(StandbyCommand.Switchover);
+            var settings = east.Image.ConfigsOf(ConfigResource.Topic(Name));
+            Assert.DoesNotContain("compression.type", settings.Keys);
+            Assert.Equal("80000", settings["segment.ms"]);
+        });
+    }
+
     private static async Task FollowFilledAsync(TestCluster east, TestCluster west)
     {
         await east.CreatePlainAsync();

@@ -71,16 +71,30 @@ internal sealed class IndexedPoint(SyncPoint sync)
             || (
                 TopicConfigs.IsTiered(image.ConfigsOf(resource)) && !TopicConfigs.TurnsTieringOn(saved.Select(one => (one.Name, one.Value)))
             );
+        // What the source's topic has inherited is still a default, so a failback does not turn this cluster's defaults into settings.
+        var byInheritance = saved.ToLookup(one => topic.InheritedSettings.Contains(TextOf(one)));
+        List<ConfigRecord> inherited =
+        [
+            .. byInheritance[true].Where(one => InheritedDefaults.Overrides(one.Name, one.Value!, new(config, TopicConfigs.NoOverrides))),
+            .. from one in DefaultsFor(config)
+            where !saved.Exists(own => own.Name == one.Name)
+            select resource.ToRecord(one.Name, one.Value),
+        ];
+        var copy = TopicCopy.Following(
+            sync.Generation,
+            topic.Id,
+            topic.Timeline + 1,
+            inherited.Select(TextOf).Order(StringComparer.Ordinal)
+        );
         IEnumerable<ConfigRecord> all =
         [
-            resource.ToRecord(StandbyKeys.Copy, $"{new TopicCopy(sync.Generation, topic.Id, topic.Timeline + 1, CopyPhase.Following)}"),
+            resource.ToRecord(StandbyKeys.Copy, $"{copy}"),
             .. RestoredRecords.SettingsOf(resource, image).Where(IsLocal),
-            .. saved
-                .Concat(DefaultsFor(config).Select(one => resource.ToRecord(one.Name, one.Value)))
-                .Where(one => !IsLocal(one))
-                .Select(Translate),
+            .. byInheritance[false].Concat(inherited).Where(one => !IsLocal(one)).Select(Translate),
         ];
         return [.. all.DistinctBy(setting => setting.Name, StringComparer.Ordinal)];
+
+        static string TextOf(ConfigRecord setting) => $"{setting.Name}={setting.Value}";
 
         bool IsLocal(ConfigRecord setting) =>
             ReplicaThrottle.IsKey(setting.Name) || (keepsTiering && InheritedDefaults.IsOfTiering(setting.Name));

@@ -108,7 +108,7 @@ internal sealed class SourceService(StandbyContext node)
         foreach (var topic in point.Topics)
         {
             if (TopicCopy.Of(topic.Name, image) is { } copy)
-                (topic.PeerId, topic.Timeline) = (copy.SourceId, copy.Timeline);
+                (topic.PeerId, topic.Timeline, topic.InheritedSettings) = (copy.SourceId, copy.Timeline, copy.InheritedSettings);
             topic.Partitions.ForEach(saved => saved.LeaderEpoch = image.Topics[topic.Name].Partitions[saved.Index].LeaderEpoch.Value);
         }
 

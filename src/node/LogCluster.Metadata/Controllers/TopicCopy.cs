@@ -13,9 +13,20 @@ namespace LogCluster.Metadata.Controllers;
 /// One more than the timeline of the source topic, which is 0 if that was never a copy. Of two related topics, the one with the higher
 /// timeline has followed the other more recently. Leader epochs cannot show this, because a quorum recovery raises them too.
 /// </param>
-/// <param name="Detail">The reason why the topic is blocked, or the time of its deletion in milliseconds since 1970.</param>
+/// <param name="Detail">
+/// The <see cref="InheritedSettings"/> of a following topic, the reason why a topic is blocked, or the time of its deletion in milliseconds
+/// since 1970.
+/// </param>
 public sealed record TopicCopy(Uuid Generation, Uuid SourceId, int Timeline, CopyPhase Phase, string Detail = "")
 {
+    /// <summary>The topic's settings, as <c>name=value</c>, that come from a source's broker defaults.</summary>
+    public List<string> InheritedSettings =>
+        Phase == CopyPhase.Following ? [.. Detail.Split(';', StringSplitOptions.RemoveEmptyEntries)] : [];
+
+    /// <summary>Describes a topic that follows its source.</summary>
+    public static TopicCopy Following(Uuid generation, Uuid sourceId, int timeline, IEnumerable<string> inheritedSettings) =>
+        new(generation, sourceId, timeline, CopyPhase.Following, string.Join(';', inheritedSettings));
+
     /// <summary>Reads the setting of a topic, from any generation; null if the topic was never a copy.</summary>
     public static TopicCopy? Of(string topic, MetadataImage image) =>
         TextOf(topic, image).Split('/', 5) is [var generation, var source, var timeline, var phase, var detail]
