@@ -18,6 +18,7 @@ internal static class ReportSuite
             new KafkaSection(options),
             new RabbitMqSection(options),
             new RocketMqSection(options),
+            new GrpcSection(options),
             new ArtemisSection(options),
             new NodeSection(options),
             new StorageSection(options),
