@@ -265,6 +265,24 @@ public sealed class GatewayFaultTests
             ("offsets.topic.replication.factor", "1")
         );
 
+    [Fact]
+    public void The_admin_library_lists_a_group_while_its_coordinator_moves() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(new FindCoordinatorRequest { Key = "g" }, 1);
+                await cluster.PassAsync(2);
+                await client.CommitAsync("g", Topic, (0, 0));
+                cluster.World.Links.Quality = new LinkQuality(1, 20, LossPercent: 0);
+                using var admin = cluster.OpenAdmin(1);
+                var moving = MoveLeaderAsync(cluster, "__consumer_offsets");
+                while (!moving.IsCompleted)
+                    Assert.Single(await admin.Groups.ListAsync());
+                await moving;
+            },
+            ("offsets.topic.num.partitions", "1")
+        );
+
     [Theory]
     [InlineData("__consumer_offsets")]
     [InlineData("__transaction_state")]

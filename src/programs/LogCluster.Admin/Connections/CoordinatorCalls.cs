@@ -133,16 +133,6 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return error == ErrorCode.CoordinatorNotAvailable && await FindLostAsync(CoordinatorKind.Group, group) is { HasLeader: false };
     }
 
-    /// <summary>Returns the brokers to query for all groups or transactions, and records offline coordinator partitions as gaps.</summary>
-    public async Task<IEnumerable<BrokerInfo>> ListBrokersAsync(CoordinatorKind kind)
-    {
-        // To name the internal topic would be a denial in the audit log for each user who may not see it.
-        var metadata = await cluster.DescribeAsync(null);
-        foreach (var place in metadata.Topics.GetValueOrDefault(kind.Topic)?.Places.Where(place => place.Info.Leader == NodeId.None) ?? [])
-            cluster.Gaps.AddOffline(new(kind == CoordinatorKind.Group ? OfflineKind.Groups : OfflineKind.Transactions, $"{place.Id}"));
-        return metadata.Brokers.Values;
-    }
-
     /// <summary>Finds out why a group or transaction has no working coordinator; null if its partition is healthy or absent.</summary>
     public async Task<LostCoordinator?> FindLostAsync(CoordinatorKind kind, string name)
     {

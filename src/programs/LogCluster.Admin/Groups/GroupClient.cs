@@ -13,20 +13,8 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     /// </summary>
     public async Task<IReadOnlyList<GroupInfo>> ListAsync()
     {
-        var brokers = await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Group);
-        var silent = await cluster.Probes.FindSilentAsync();
-        var lists = await Task.WhenAll(
-            brokers
-                .Where(broker => !silent.Contains(broker.Id.Value))
-                .Select(async broker =>
-                {
-                    var listed = await TryListAsync(await cluster.ConnectAsync(broker.Id), broker.Id);
-                    if (listed is null)
-                        cluster.Gaps.AddOffline(new(OfflineKind.GroupCoordinator, $"broker {broker.Id}"));
-                    return listed ?? [];
-                })
-        );
-        return [.. lists.SelectMany(list => list).OrderBy(group => group.Group, StringComparer.Ordinal)];
+        var groups = await new CoordinatorListing(cluster, CoordinatorKind.Group).ListAsync(ListOrNoteGapAsync);
+        return [.. groups.DistinctBy(group => group.Group, StringComparer.Ordinal).OrderBy(group => group.Group, StringComparer.Ordinal)];
     }
 
     /// <summary>
@@ -123,7 +111,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                 error = group.ErrorCode;
         }
 
-        var listed = notClassic.Count == 0 ? [] : await TryListAsync(coordinator, NodeId.None);
+        var listed = notClassic.Count == 0 ? [] : (await TryListAsync(coordinator, NodeId.None))?.Items;
         if (listed is null)
         {
             // A gateway cannot list groups while any offsets partition is offline.
@@ -167,13 +155,21 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         }
     }
 
+    private async Task<BrokerListing<GroupInfo>> ListOrNoteGapAsync(BrokerConnection connection, NodeId coordinator)
+    {
+        if (await TryListAsync(connection, coordinator) is { } listing)
+            return listing;
+        cluster.Gaps.AddOffline(new(OfflineKind.GroupCoordinator, $"broker {coordinator}"));
+        return new([], Partitions: null);
+    }
+
     /// <summary>Lists the groups of one broker; null if its coordinator is unavailable.</summary>
-    private async Task<List<GroupInfo>?> TryListAsync(BrokerConnection connection, NodeId coordinator)
+    private async Task<BrokerListing<GroupInfo>?> TryListAsync(BrokerConnection connection, NodeId coordinator)
     {
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
         while (true)
         {
-            using var response = await connection.SendAsync(new ListGroupsRequest { WantsOwnTypes = true });
+            using var response = await connection.SendAsync(new ListGroupsRequest { WantsOwnTypes = true, WantsPartitions = true });
             if (response.Body.ErrorCode == ErrorCode.CoordinatorLoadInProgress && !delay.IsOver)
             {
                 await delay.WaitAsync();
@@ -183,7 +179,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             if (response.Body.ErrorCode == ErrorCode.CoordinatorNotAvailable)
                 return null;
             response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
-            return response.Body.Groups.ConvertAll(group => new GroupInfo(
+            var groups = response.Body.Groups.ConvertAll(group => new GroupInfo(
                 group.GroupId,
                 group.ProtocolType,
                 group.GroupState,
@@ -194,6 +190,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                 UsedAtMs = group.UsedAtMs,
                 LossRank = group.LossRank,
             });
+            return new(groups, response.Body.ListedPartitions);
         }
     }
 

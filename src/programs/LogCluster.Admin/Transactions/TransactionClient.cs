@@ -18,24 +18,18 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
     /// <param name="openFor">Only transactions that have been open for that long; null for all.</param>
     public async Task<IReadOnlyList<TransactionInfo>> DescribeManyAsync(Predicate<string>? isWanted = null, TimeSpan? openFor = null)
     {
-        var brokers = isWanted is null
-            ? await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Transaction)
-            : (await cluster.DescribeAsync([])).Brokers.Values;
-        var silent = await cluster.Probes.FindSilentAsync();
-        var lists = await Task.WhenAll(
-            brokers
-                .Where(broker => !silent.Contains(broker.Id.Value))
-                .Select(async broker =>
-                {
-                    var connection = await cluster.ConnectAsync(broker.Id);
-                    var ids = await ListAsync(connection, broker.Id, openFor);
-                    return await DescribeAsync(connection, broker.Id, isWanted is null ? ids : ids.FindAll(isWanted));
-                })
+        var listing = new CoordinatorListing(cluster, CoordinatorKind.Transaction) { NotesLeaderless = isWanted is null };
+        var transactions = await listing.ListAsync<TransactionInfo>(
+            async (connection, coordinator) =>
+            {
+                var (ids, partitions) = await ListAsync(connection, coordinator, openFor);
+                return new([.. await DescribeAsync(connection, coordinator, isWanted is null ? ids : ids.FindAll(isWanted))], partitions);
+            }
         );
         return
         [
-            .. lists
-                .SelectMany(list => list)
+            .. transactions
+                .DistinctBy(transaction => transaction.Id, StringComparer.Ordinal)
                 .Where(transaction => openFor is null || transaction.OpenSeconds >= openFor.Value.TotalSeconds)
                 .OrderBy(transaction => transaction.Id, StringComparer.Ordinal),
         ];
@@ -55,9 +49,13 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         return found[0];
     }
 
-    private async Task<List<string>> ListAsync(BrokerConnection connection, NodeId coordinator, TimeSpan? openFor)
+    private async Task<BrokerListing<string>> ListAsync(BrokerConnection connection, NodeId coordinator, TimeSpan? openFor)
     {
-        var request = new ListTransactionsRequest { StateFilters = openFor is null ? [] : [.. TransactionInfo.OpenStates] };
+        var request = new ListTransactionsRequest
+        {
+            StateFilters = openFor is null ? [] : [.. TransactionInfo.OpenStates],
+            WantsPartitions = true,
+        };
         if (openFor > TimeSpan.Zero && connection.Negotiate(ApiKey.ListTransactions) >= DurationFilterVersion)
             request.DurationFilter = (long)openFor.Value.TotalMilliseconds;
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
@@ -71,7 +69,10 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
             }
 
             response.Body.ErrorCode.ThrowIfError($"Transactions of broker {coordinator}");
-            return response.Body.TransactionStates.ConvertAll(transaction => transaction.TransactionalId);
+            return new(
+                response.Body.TransactionStates.ConvertAll(transaction => transaction.TransactionalId),
+                response.Body.ListedPartitions
+            );
         }
     }
 
