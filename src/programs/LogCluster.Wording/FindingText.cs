@@ -173,7 +173,7 @@ public static class FindingText
                 + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "transaction state")
                 + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
             Finding.TooFewReplicas f => $"{f.Topic} has {Plural.Of(f.Count, "replica")}, but {f.Key} is {f.Wanted.Count}. "
-                + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
+                + $"Run: logctl partitions move {SafeText.Arguments(f.Topic, $"--to {string.Join(',', f.Wanted)} --execute")}",
             Finding.TransactionsUnknown => "this cluster does not list its transactions",
             Finding.NoLateTransaction => "no transaction is overdue",
             Finding.TransactionLate f => $"{f.Id} has been open for {Units.Duration(f.OpenSeconds)}, "
@@ -298,9 +298,9 @@ public static class FindingText
             .Topics.OrderBy(topic => !topic.StartsWith("__", StringComparison.Ordinal))
             .Take(NamesMax)
             .Select(topic => topic.Replace(".", @"\.", StringComparison.Ordinal));
-        var topics = found.Topics is [var only] ? only : $"'{string.Join('|', names)}'";
+        var topics = found.Topics is [var only] ? only : string.Join('|', names);
         return $"To replicate {(found.Topics.Count > NamesMax ? $"the first {NamesMax}" : "them")}, run: "
-            + $"logctl topics alter {topics} --replication-factor {found.Factor} --throttle 50MB";
+            + $"logctl topics alter {SafeText.Arguments(topics, $"--replication-factor {found.Factor} --throttle 50MB")}";
     }
 
     /// <summary>The cluster-wide minimum cannot be removed while eligible leader replicas are enabled.</summary>

@@ -84,7 +84,10 @@ public sealed record GroupStatusText(string Sentence, string? Next)
                 $"is too slow: {rates}",
                 $"backlog fan-out {SafeText.Arguments([name, topic], $"--partitions {status.Partitions.Count * 10}")}"
             ),
-            Condition.Skewed => ($"is skewed onto {place}{OfKey(diagnosed.HeaviestKey)}: {rates}", $"topics analyze {topic} --by key"),
+            Condition.Skewed => (
+                $"is skewed onto {place}{OfKey(diagnosed.HeaviestKey)}: {rates}",
+                $"topics analyze {SafeText.Arguments(topic, "--by key")}"
+            ),
             Condition.Stuck => (
                 $"is stuck at offset {lag.FirstUnreadOffset} of {place} "
                     + $"{since}{(worst.Member is { } member ? $", in member {member.Id} ({member.Client})" : "")}",

@@ -146,6 +146,8 @@ public static class WarningText
         {
             { Count: null } => "Their number is unknown.",
             { Key: PlanWarning.SettingDeletes.TimeKey } => $"Currently older than that: {Plural.Of(warning.Count, "record")}.",
+            { Key: PlanWarning.SettingDeletes.TtlKey } =>
+                $"Currently unacknowledged and older than that: up to {Plural.Of(warning.Count, "record")}.",
             { Key: PlanWarning.SettingDeletes.SizeKey } => $"Currently beyond that size: about {Plural.Of(warning.Count, "record")}.",
             _ => $"Compaction keeps only the latest value of each key, in currently {Plural.Of(warning.Count, "record")}.",
         };

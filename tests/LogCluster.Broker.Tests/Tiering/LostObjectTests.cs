@@ -59,7 +59,10 @@ public sealed class LostObjectTests
             cluster.Bucket.Faults = (_, _) => BucketFault.None;
             await connection.FetchAsync(5);
             await cluster.Delay(TimeSpan.FromSeconds(60));
-            Assert.Matches("^offsets 0 to 11 are lost.*logctl topics trim t:0 --to 12 --execute$", cluster.LogOf(1).RemoteStatus!.Problem);
+            Assert.Matches(
+                "^offsets 0 to 11 are lost.*logctl topics trim --to 12 --execute -- t:0$",
+                cluster.LogOf(1).RemoteStatus!.Problem
+            );
 
             saved.ForEach(entry => cluster.Bucket.Objects[entry.Key] = entry.Value);
             await cluster.UntilAsync(() => cluster.LogOf(1).RemoteStatus!.Problem is null);

@@ -42,6 +42,19 @@ public sealed class DeletingSettingsTests(LiveBroker live) : IClassFixture<LiveB
     }
 
     [Fact]
+    public async Task The_TTL_of_a_share_group_shows_the_records_that_expire()
+    {
+        var topic = await live.NewTopicAsync(1);
+        await Logctl.LinesAsync($"queues create {topic}-workers --topic {topic}");
+        await Logctl.LinesAsync($"produce {topic} {OldRecords}", "a\nb");
+        await Logctl.LinesAsync($"produce {topic}", "new");
+        var typed = $"config alter group/{topic}-workers --set share.record.ttl.ms=86400000";
+        (await Logctl.RunAsync(typed)).Failed(1, "older than that: up to 2 records");
+        await Logctl.LinesAsync($"{typed} --execute");
+        await Logctl.LinesAsync($"config alter group/{topic}-workers --set share.record.ttl.ms=172800000");
+    }
+
+    [Fact]
     public async Task Inherited_limits_count_for_the_topics_that_use_them()
     {
         await using var node = await BrokerProcess.StartAsync();

@@ -159,7 +159,7 @@ public sealed class TieredTopicTests : IDisposable
         await UntilHealthSaysAsync(logctl, "are lost");
         Assert.Contains("are lost", (await logctl.RunAsync("consume old --from 0")).EndedWith(1).Errors, StringComparison.Ordinal);
         (await logctl.RunAsync("search old --text first --timeout 5s")).EndedWith(1);
-        await FollowAdviceAsync("topics trim old:0 --to 2 --execute");
+        await FollowAdviceAsync("topics trim --to 2 --execute -- old:0");
         await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
 
         Task RestartWithAsync(string store)

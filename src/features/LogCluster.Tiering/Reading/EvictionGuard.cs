@@ -53,7 +53,7 @@ internal sealed class EvictionGuard(RemotePartition name, TieringContext node)
         var endOffset = extents[last].EndOffset;
         return $"local retention is paused, because {node.Bucket.Settings} lacks the uploaded offsets {extents[first].FromOffset} "
             + $"to {endOffset - 1}, which are still on disk. Restore the objects, or delete all records up to there: "
-            + $"logctl topics trim {name.Topic}:{name.Id.Partition} --to {endOffset} --execute";
+            + $"logctl topics trim --to {endOffset} --execute -- {name.Topic}:{name.Id.Partition}";
     }
 
     private void Report(string? problem)

@@ -22,7 +22,7 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
             ? $"offsets {Math.Max(lost.FromOffset, log().LogStartOffset)} to {lost.EndOffset - 1} are lost, "
                 + $"because their objects were removed from {node.Bucket.Settings}. "
                 + "Check its lifecycle rules. Restore the objects, or delete all records up to there: "
-                + $"logctl topics trim {name.Topic}:{name.Id.Partition} --to {lost.EndOffset} --execute"
+                + $"logctl topics trim --to {lost.EndOffset} --execute -- {name.Topic}:{name.Id.Partition}"
             : null;
 
     /// <summary>Whether a read has failed on a missing object that no check has covered yet.</summary>

@@ -98,6 +98,7 @@ public abstract record PlanWarning
         public const string PolicyKey = "cleanup.policy";
         public const string TimeKey = "retention.ms";
         public const string SizeKey = "retention.bytes";
+        public const string TtlKey = "share.record.ttl.ms";
     }
 
     public sealed record RetentionResumed : PlanWarning;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
 
 namespace LogCluster.Admin.Operations;
@@ -14,6 +15,7 @@ internal sealed class RetentionForecast(AdminClient admin)
     private const string PolicyKey = PlanWarning.SettingDeletes.PolicyKey;
     private const string TimeKey = PlanWarning.SettingDeletes.TimeKey;
     private const string SizeKey = PlanWarning.SettingDeletes.SizeKey;
+    private const string TtlKey = PlanWarning.SettingDeletes.TtlKey;
     private const string TierKey = "remote.storage.enable";
     private const string MinutesKey = "log.retention.minutes";
     private const string HoursKey = "log.retention.hours";
@@ -28,7 +30,7 @@ internal sealed class RetentionForecast(AdminClient admin)
     /// <summary>Returns a warning for each limit that the changes tighten, in a topic or in the topics that use a broker default.</summary>
     public async Task<List<PlanWarning>> OfSettingsAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes)
     {
-        var warnings = await OfTieringAsync(resource, changes);
+        List<PlanWarning> warnings = [.. await OfTieringAsync(resource, changes), .. await OfQueueTtlAsync(resource, changes)];
         var prefix = resource.IsBroker ? "log." : "";
         var byKey = changes
             .Where(change => (resource.IsTopic || resource.IsBroker) && Array.Exists(Keys, key => prefix + key == change.Name))
@@ -97,6 +99,33 @@ internal sealed class RetentionForecast(AdminClient admin)
         return settings.Any(setting => IsTrue(setting.Value)) ? [new PlanWarning.SettingDeletes(TierKey, Count: null)] : [];
 
         static bool IsTrue(string? value) => bool.TryParse(value, out var isOn) && isOn;
+    }
+
+    /// <summary>A share group's TTL expires the older records that the group has not acknowledged.</summary>
+    private async Task<List<PlanWarning>> OfQueueTtlAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes)
+    {
+        if (
+            resource != ResourceName.Group(resource.Name)
+            || TtlOf(changes.FirstOrDefault(change => change.Name == TtlKey)?.Value) is not { } ttlMs
+        )
+            return [];
+        var current = await admin.Configs.DescribeAsync(resource, withDocumentation: false, TtlKey).IfAllowedAsync();
+        if (ttlMs >= TtlOf(current?.FirstOrDefault()?.Value))
+            return [];
+        if (await new QueueClient(admin.Cluster).FetchAsync(resource.Name).IfAllowedAsync() is not { } starts)
+            return [new PlanWarning.SettingDeletes(TtlKey, Count: null)];
+        var metadata = await admin.Cluster.DescribeAsync(starts.Keys.Select(id => id.Topic).Distinct(StringComparer.Ordinal));
+        var places = metadata.Topics.Values.SelectMany(topic => topic.Places).Where(place => starts.ContainsKey(place.Id)).ToList();
+        var kept = await admin.Offsets.FindKnownAsync(places, Math.Max(0, admin.Cluster.Time.WallClockMs() - ttlMs));
+        var count = starts.Aggregate((long?)0, (sum, start) => sum + CountExpired(start.Key, start.Value));
+        return [new PlanWarning.SettingDeletes(TtlKey, count)];
+
+        static long? TtlOf(string? value) => long.TryParse(value, CultureInfo.InvariantCulture, out var ms) && ms > 0 ? ms : null;
+
+        long? CountExpired(TopicPartition id, GroupOffset start) =>
+            !kept.TryGetValue(id, out var first) ? null
+            : first.Offset < 0 ? start.Queue?.Open
+            : Math.Clamp(first.Offset - start.Offset, 0, start.Queue?.Open ?? long.MaxValue);
     }
 
     /// <summary>Returns the value that applies after the resource's own value is deleted; null if it is unknown. A time is in ms.</summary>

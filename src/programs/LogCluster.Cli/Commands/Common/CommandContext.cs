@@ -135,7 +135,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             return $" It is a queue, whose topic is {queue.Topic}. See: logctl queues --help";
         var known = (await Cluster.DescribeAsync(null)).Topics.Values.Where(other => !other.IsInternal).Select(other => other.Name);
         return NearestWord.Suggest(topic, known) is { Length: > 0 } suggestion ? suggestion
-            : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}"
+            : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {SafeText.Arguments(topic)}"
             : "";
     }
 

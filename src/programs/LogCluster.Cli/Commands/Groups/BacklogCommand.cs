@@ -71,7 +71,7 @@ internal static class BacklogCommand
             );
             Say(
                 $"Group {context.Get(name)} reads {source.Topic} again. Stop the other consumers, then run: "
-                    + $"logctl topics delete {work.Target} --execute"
+                    + $"logctl topics delete {SafeText.Arguments(work.Target, "--execute")}"
             );
         });
         return new("backlog", "Spread a consumer group's backlog over more partitions.", Example) { fanOut };

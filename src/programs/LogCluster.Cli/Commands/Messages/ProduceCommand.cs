@@ -49,7 +49,8 @@ internal static class ProduceCommand
             var exchanges = await new ExchangeClient(context.Admin).FindAsync([topic.Name, ExchangeClient.DelaysOf(topic.Name)]);
             topic = exchanges.FirstOrDefault()?.Topic
                 ?? throw new LogctlException(
-                    $"Topic {topic.Name} has no delay exchange. To create it: logctl exchanges create --for {topic.Name}"
+                    $"Topic {topic.Name} has no delay exchange. "
+                        + $"To create it: logctl exchanges create {SafeText.Option("--for", topic.Name)}"
                 );
         }
 
