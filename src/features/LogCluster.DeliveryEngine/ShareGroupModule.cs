@@ -6,6 +6,7 @@ using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
@@ -27,6 +28,13 @@ public sealed class ShareGroupModule : INodeModule
         host.Services.ShareProgress.Register(queues);
         host.Services.BrokerCalls.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, queues.Load));
         host.Services.BrokerCalls.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, queues.Verify));
+        host.Services.BrokerCalls.Add(RpcCalls.DescribeRecordLocks, (request, context) =>
+            Task.FromResult<RpcResult<RecordLocks>>(
+                context.Access.CheckGroupDescription(request.GroupId) is { } denial
+                    ? denial
+                    : queues.Partitions.DescribeLocks(request.GroupId)
+            )
+        );
         var holds = new RetentionHolds(queues.Coordinator, host.Services.Groups, queues.Services);
         host.Node.Partitions.RetentionHolds.Register(holds);
         host.Services.BrokerCalls.Add(RpcCalls.ListQueueStarts, (request, _) => holds.ListStartsAsync(request));

@@ -142,7 +142,8 @@ public sealed class InternalRpcTests
     private static bool IsDenied(RpcCall row, RpcResult<IMessage> result) =>
         result switch
         {
-            { Code: ErrorCode.ClusterAuthorizationFailed or ErrorCode.TopicAuthorizationFailed } => true,
+            { Code: ErrorCode.ClusterAuthorizationFailed or ErrorCode.TopicAuthorizationFailed or ErrorCode.GroupAuthorizationFailed } =>
+                true,
             // The management API hides a queue that the user may not see.
             { Response: HttpReply reply } => reply.Status is 401 or 403
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),

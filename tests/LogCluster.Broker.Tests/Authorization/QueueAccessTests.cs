@@ -170,6 +170,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqReque
         RpcId[] unrelated =
         [
             RpcId.DescribeExchange,
+            RpcId.DescribeRecordLocks,
             RpcId.CallRegistry,
             RpcId.DeleteFromRegistry,
             RpcId.DescribeVisibility,

@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
 using LogCluster.Cli.Tests.Support;
@@ -173,6 +174,23 @@ public sealed class QueueRepairTests
                 Wait.DefaultTimeout
             )
         );
+
+    [Fact]
+    public async Task The_consumer_list_shows_which_share_group_member_holds_records()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        await logctl.LinesAsync("queues create workers --topic jobs");
+        await logctl.LinesAsync("produce jobs -p 0", "a\nb");
+        using var admin = Connect(node);
+        await using var stuck = new ShareConsumer(admin, "workers", ["jobs"]);
+        await using var idle = new ShareConsumer(admin, "workers", ["jobs"]);
+        await Wait.UntilAsync(async () => await stuck.PollAsync(10) is { Count: 2 });
+        await idle.PollAsync(10);
+
+        var consumers = (await new QueueSurvey(admin, CancellationToken.None).RequireAsync("workers")).Consumers;
+        Assert.Equal([(0, false), (2, true)], consumers.Select(one => (one.Unacknowledged, one.OldestDeliverySeconds >= 0)).Order());
+    }
 
     private static Task<AmqpNodes> StartAsync() =>
         AmqpNodes.StartAsync(

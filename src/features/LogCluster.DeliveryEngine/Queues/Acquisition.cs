@@ -10,6 +10,9 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
 
     public long EndMs => endMs;
 
+    /// <summary>The monotonic time at which the member received the oldest record. A renewal retains it.</summary>
+    public long DeliveredMs { get; set; }
+
     /// <summary>The records that this acquisition locked, in offset order, including records that have since been unlocked.</summary>
     public List<OpenRecord> Records { get; } = [];
 

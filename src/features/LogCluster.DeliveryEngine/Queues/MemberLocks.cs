@@ -138,6 +138,10 @@ public sealed class MemberLocks
         return due.ConvertAll(held => held.MemberId);
     }
 
+    /// <summary>Lists the locks whose records a consumer is processing.</summary>
+    public List<(string MemberId, int Count, long AgeMs)> Describe() =>
+        [.. from held in _locks where !held.IsPostponed select (held.MemberId, held.HeldCount, _window.MonotonicMs - held.DeliveredMs)];
+
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
 
     /// <summary>Lets a member's current locks expire without counting a delivery attempt. Null selects all members.</summary>
@@ -178,7 +182,8 @@ public sealed class MemberLocks
     {
         var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
         record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
-        Lock(record, held ?? new(memberId, _window.MonotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
+        var endMs = _window.MonotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs);
+        Lock(record, held ?? new(memberId, endMs) { IsInherited = true, DeliveredMs = _window.MonotonicMs });
     }
 
     /// <summary>Removes a record from its member's lock. The caller must give the record another state.</summary>
@@ -207,6 +212,8 @@ public sealed class MemberLocks
     {
         foreach (var (record, type) in acknowledged)
         {
+            if (type == AcknowledgeType.Renew)
+                renewed.DeliveredMs = Math.Min(renewed.DeliveredMs, ((Acquisition)record.Holder!).DeliveredMs);
             Unlock(record);
             switch (type)
             {
@@ -231,7 +238,7 @@ public sealed class MemberLocks
     }
 
     private Acquisition NewLock(string memberId, int? lockMs = null) =>
-        new(memberId, _rules.LockEndMs(_window.MonotonicMs, lockMs ?? Settings.LockMs));
+        new(memberId, _rules.LockEndMs(_window.MonotonicMs, lockMs ?? Settings.LockMs)) { DeliveredMs = _window.MonotonicMs };
 
     private void Lock(OpenRecord record, Acquisition acquisition)
     {

@@ -22,6 +22,11 @@ public sealed class ShareLeases(RecordContext node, SharePartitionTable queues, 
     /// <summary>How often a wait checks for changes that nothing signals, such as a resumed group.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>Returns the id of a member's lease with the given sequence number.</summary>
+    public static string IdOf(string memberId, long number) => $"{memberId}.{number}";
+
+    public static string MemberOf(string leaseId) => leaseId.Split('.')[0];
+
     /// <summary>Leases records from the partitions, in the given order. Returns only records whose delivery is stored.</summary>
     public async Task<List<LeasedRecords>> AcquireAsync(LeaseScope scope, string leaseId, int countMax, int leaseMs)
     {

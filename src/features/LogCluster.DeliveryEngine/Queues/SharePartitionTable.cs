@@ -3,6 +3,7 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -34,6 +35,22 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     {
         lock (_lock)
             return _byGroup.TryGetValue(groupId, out var queues) ? [.. queues.Values] : [];
+    }
+
+    /// <summary>Sums the record locks of each member of a group, over the loaded share partitions.</summary>
+    public RecordLocks DescribeLocks(string groupId)
+    {
+        var members =
+            from queue in Of(groupId)
+            from held in queue.UseLocks(locks => locks.Describe()) ?? []
+            group held by queue.Group.Settings.IsLeased ? ShareLeases.MemberOf(held.MemberId) : held.MemberId into locks
+            select new RecordLocks.Member
+            {
+                MemberId = locks.Key,
+                Count = locks.Sum(held => held.Count),
+                OldestAgeMs = locks.Max(held => held.AgeMs),
+            };
+        return new() { Members = [.. members] };
     }
 
     /// <summary>Begins to load a share partition, unless it is loaded or this node does not lead it.</summary>

@@ -82,6 +82,8 @@ public static class RpcCalls
     // From a tool to the leader of a queue.
     public static RpcCall<PeekQueueRequest, PeekQueueResponse> PeekQueue { get; } =
         new(RpcId.PeekQueue, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<RecordLocksRequest, RecordLocks> DescribeRecordLocks { get; } =
+        new(RpcId.DescribeRecordLocks, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
 
     // Queues, between brokers.
     public static RpcCall<QueuePartitions, EmptyMessage> LoadQueues { get; } =

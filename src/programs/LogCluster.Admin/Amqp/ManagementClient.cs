@@ -424,7 +424,7 @@ public sealed record QueueConsumer(string Id, string Client)
     /// <summary>The name that the application has given its connection; null if it has none.</summary>
     public string? Name { get; init; }
 
-    /// <summary>The deliveries that the consumer has not acknowledged; null for a share group member, and on older nodes.</summary>
+    /// <summary>The deliveries that the consumer has not acknowledged; null if the cluster does not report them.</summary>
     public int? Unacknowledged { get; init; }
 
     /// <summary>The age of the oldest of those deliveries; null without one.</summary>

@@ -1,4 +1,6 @@
+using System.Collections.Concurrent;
 using LogCluster.Admin.Connections;
+using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
@@ -55,6 +57,24 @@ internal sealed class QueueClient(Cluster cluster)
         if (error is not (ErrorCode.UnsupportedVersion or ErrorCode.GroupIdNotFound))
             error.ThrowIfError($"Offsets of group {group}");
         return offsets;
+    }
+
+    /// <summary>Returns the record locks by member id; null if a leader is unavailable or does not report them, as in Kafka.</summary>
+    public async Task<ILookup<string, RecordLocks.Member>?> ReadLocksAsync(string group, IReadOnlyCollection<TopicPartition> partitions)
+    {
+        var byLeader = new ConcurrentDictionary<PeerAddress, RecordLocks?>();
+        var unreached = await cluster.Leaders.TryForEachAsync(
+            partitions,
+            async (leader, _) =>
+            {
+                byLeader[leader.Address] = (await leader.Rpc.CallAsync(RpcCalls.DescribeRecordLocks, new() { GroupId = group })).Response;
+                return [];
+            },
+            TimeSpan.Zero
+        );
+        return unreached.Count > 0 || byLeader.Values.Contains(null)
+            ? null
+            : byLeader.Values.SelectMany(locks => locks!.Members).ToLookup(member => member.MemberId, StringComparer.Ordinal);
     }
 
     /// <summary>Sets start offsets, and creates the group if needed.</summary>

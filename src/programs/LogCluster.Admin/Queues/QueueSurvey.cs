@@ -2,6 +2,7 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
+using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Queues;
 
@@ -52,14 +53,13 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
                 AdminFault.QueueAmbiguous
             );
         if (hosts is [""] && await FindShareGroupAsync(name) is { } group)
-            return group.Declared is { } owner ? await RequireAsync(owner.Name, owner.Vhost) : await InfoOfAsync(group);
+            return group.Declared is { } owner
+                ? await RequireAsync(owner.Name, owner.Vhost)
+                : await WithLocksAsync(await InfoOfAsync(group));
         if (hosts is not [{ Length: > 0 } only] || await _amqp.FindQueueAsync(only, name) is not { } queue)
             throw new AdminException($"There is no queue {name}, or you lack permission to see it.", AdminFault.QueueUnknown);
-        return InfoOf(
-            queue,
-            [.. await _amqp.BindingsAsync(only, name)],
-            queue.Group is null ? null : await FindShareGroupAsync(queue.Group)
-        );
+        var diagnosed = queue.Group is null ? null : await FindShareGroupAsync(queue.Group);
+        return await WithLocksAsync(InfoOf(queue, [.. await _amqp.BindingsAsync(only, name)], diagnosed));
     }
 
     private static QueueInfo InfoOf(AmqpQueueRow queue, AmqpBindingRow[] bindings, DiagnosedGroup? diagnosed) =>
@@ -81,6 +81,24 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
 
     private static IEnumerable<QueueConsumer> MembersOf(DiagnosedGroup? group) =>
         group?.Description.ToSample(atMs: 0).Members.Select(member => new QueueConsumer(member.Id, member.Client)) ?? [];
+
+    /// <summary>Adds the unacknowledged records of the share group members. They stay unknown unless all leaders report them.</summary>
+    private async Task<QueueInfo> WithLocksAsync(QueueInfo queue)
+    {
+        if (queue.Diagnosed is not { Description.Members.Count: > 0 } group)
+            return queue;
+        var partitions = group.Lags.Select(lag => lag.Partition).ToList();
+        if (await new QueueClient(admin.Cluster).ReadLocksAsync(group.Description.Group, partitions) is not { } locks)
+            return queue;
+        return queue with { Consumers = [.. queue.Consumers.Select(one => one.Connection is null ? With(one, locks[one.Id]) : one)] };
+
+        static QueueConsumer With(QueueConsumer member, IEnumerable<RecordLocks.Member> held) =>
+            member with
+            {
+                Unacknowledged = held.Sum(one => one.Count),
+                OldestDeliverySeconds = held.Max(one => (double?)one.OldestAgeMs) / 1000,
+            };
+    }
 
     private async Task<QueueInfo> InfoOfAsync(DiagnosedGroup group)
     {
