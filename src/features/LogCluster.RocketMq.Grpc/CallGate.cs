@@ -81,7 +81,7 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
             var client = clients.Use(connection, http.Request.Headers["x-mq-client-id"].ToString());
             using var request = new Request(grpc.Node, client.Shared, NoCommand, $"RocketMQ {method}");
             await AdmitAsync(http, request, method);
-            http.Features.Set(new GrpcCall(method, client, request));
+            http.Features.Set(new GrpcCall(method, client, request, http.Request.Host));
             await next(http);
         }
         catch (StatusException e)

@@ -60,7 +60,7 @@ internal sealed class GrpcPart(ModuleHost host) : INodePart
     {
         var grpc = new GrpcContext(host, _remoting.Protocol.Node);
         new LeaderLeases(_queues.Leases).Register(grpc);
-        grpc.Links.Handle<ReportLeaseMember, LeaseMembership>(new CoordinatorMembers(grpc, _queues).ReportAsync);
+        new CoordinatorMembers(grpc, _queues).Register();
         return grpc;
     }
 

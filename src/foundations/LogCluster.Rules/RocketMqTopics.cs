@@ -13,6 +13,9 @@ public static class RocketMqTopics
     /// <summary>The setting that lists the topics whose messages a retry or dead-letter topic may contain. Only nodes extend it.</summary>
     public const string SourcesKey = "rocketmq.source.topics";
 
+    /// <summary>The topic setting with the only message type that gRPC producers may send.</summary>
+    public const string MessageTypeKey = "rocketmq.message.type";
+
     /// <summary>The suffix of the exchange that stores a topic's delayed messages and half messages.</summary>
     internal const string ExchangeSuffix = ".rmq.delayed";
 

@@ -178,7 +178,7 @@ internal sealed class KafkaApis(
         var share = ProtocolOf("share", FeatureLevels.ShareVersionName);
         return
         [
-            new ShareGroupHeartbeatHandler(queues.Groups, share, _queues.StateTopic),
+            new ShareGroupHeartbeatHandler(queues, share, _queues.StateTopic),
             new ShareGroupDescribeHandler(queues.Groups, share),
             new ShareFetchHandler(_queues.Sessions, share, _advertised),
             new ShareAcknowledgeHandler(_queues.Sessions, share, _advertised),

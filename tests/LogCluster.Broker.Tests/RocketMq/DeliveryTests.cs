@@ -75,7 +75,6 @@ public sealed class DeliveryTests : IDisposable
     [InlineData("'groupRetryPolicy':{'type':'EXPONENTIAL'}", "groupRetryPolicy")]
     [InlineData("'groupRetryPolicy':{'type':'CUSTOMIZED','customizedRetryPolicy':{'next':[1000]}}", "groupRetryPolicy")]
     [InlineData("'consumeTimeoutMinute':15,'brokerId':0,'notifyConsumerIdsChangedEnable':true,'consumeMessageOrderly':false", "")]
-    [InlineData("'consumeMessageOrderly':true", "consumeMessageOrderly")]
     [InlineData("'consumeTimeoutMinute':30", "consumeTimeoutMinute")]
     [InlineData("'notifyConsumerIdsChangedEnable':false", "notifyConsumerIdsChangedEnable")]
     [InlineData("'brokerId':1", "brokerId")]
@@ -87,6 +86,21 @@ public sealed class DeliveryTests : IDisposable
                 .CallAsync((RequestCode)200, "", $"{{'groupName':'g',{settings}}}".Replace('\'', '"'))
                 .ExpectAsync(rejected == "" ? ResponseCode.Success : ResponseCode.NotSupported, rejected)
         );
+
+    [Fact]
+    public void A_group_stores_the_settings_of_its_gRPC_consumers() =>
+        _broker.RunRocketMq(async client =>
+        {
+            await client
+                .CallAsync((RequestCode)200, "", """{"groupName":"g","retryMaxTimes":3,"consumeMessageOrderly":true}""")
+                .ExpectAsync();
+            var config = await client.CallAsync((RequestCode)352, "group=g");
+            Assert.EndsWith(
+                "\"retryMaxTimes\":3,\"consumeMessageOrderly\":true}",
+                System.Text.Encoding.UTF8.GetString(config.Body.Span),
+                StringComparison.Ordinal
+            );
+        });
 
     [Fact]
     public void A_filter_that_exceeds_its_work_limit_fails_at_that_message_and_skips_nothing() =>

@@ -89,6 +89,35 @@ public sealed class DialectTests : IDisposable
             Assert.Equal(["a"], BodiesOf(await client.PullAsync("g", "t", 0, "maxMsgNums=0")));
         });
 
+    [Fact]
+    public void NewLife_finds_the_token_of_a_half_message_and_a_missing_token_is_rejected() =>
+        _broker.RunRocketMq(async client =>
+        {
+            var sent = await client.SendAsync("t", "half", "TRAN_MSG=true PGROUP=p");
+            var commit = $"producerGroup=p commitOrRollback=8 tranStateTableOffset={sent["queueOffset"]} commitLogOffset=";
+            await client.CallAsync((RequestCode)37, $"{commit}0").ExpectAsync(ResponseCode.InvalidParameter, "commitLogOffset");
+            await client.CallAsync((RequestCode)37, $"{commit}{Convert.ToInt64(sent["offsetMsgId"]![^16..], 16)}").ExpectAsync();
+            Assert.Equal(["half"], BodiesOf(await client.PullAsync("g", "t", 0, "suspendTimeoutMillis=15000")));
+        });
+
+    [Fact]
+    public void A_topic_stores_its_message_type() =>
+        _broker.RunRocketMq(async client =>
+        {
+            foreach (var (attribute, expected) in new[] { ("+message.type=fifo", "FIFO"), ("-message.type", "MIXED") })
+            {
+                await client
+                    .CallAsync((RequestCode)17, $"topic=t readQueueNums=2 writeQueueNums=2 perm=6 attributes={attribute}")
+                    .ExpectAsync(ResponseCode.Success);
+                var config = await client.CallAsync((RequestCode)351, "topic=t");
+                Assert.Contains(
+                    $"\"message.type\":\"{expected}\"",
+                    System.Text.Encoding.UTF8.GetString(config.Body.Span),
+                    StringComparison.Ordinal
+                );
+            }
+        });
+
     [Theory]
     [InlineData(200_050, "", 3, "pop consumption")]
     [InlineData(370, "", 3, "recall")]

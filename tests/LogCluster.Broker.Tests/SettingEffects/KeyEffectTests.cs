@@ -137,7 +137,7 @@ public sealed class KeyEffectTests
         ),
         (
             "LogCluster.Interop.Tests/RocketMq/RocketMqGrpcTests.cs",
-            ["rocketmq.grpc.group", "rocketmq.grpc.listeners", "rocketmq.grpc.retries.max"]
+            ["rocketmq.grpc.group", "rocketmq.grpc.listeners", "rocketmq.grpc.retries.max", "rocketmq.message.type"]
         ),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp10/TransactionTests.cs", ["amqp.transaction.bytes.max"]),

@@ -13,13 +13,33 @@ public sealed class RocketMqGrpcTests
         var node = cluster.Nodes[0];
         await Logctl(node, "config alter group/fifo --set share.ordering=key --set rocketmq.grpc.retries.max=2").RunAsync();
         await Logctl(node, "config alter group/retries --set rocketmq.grpc.retries.max=6").RunAsync();
-        string[] scenarios = ["normal", "invisible", "fifo", "delayed", "transactional", "filters", "retries", "renewal", "invalid"];
+        await Logctl(node, "topics create typed --config rocketmq.message.type=FIFO").RunAsync();
+        await Logctl(node, "topics create backlog").RunAsync();
+        await Logctl(node, "produce backlog --timestamp 2020-09-13T12:00:00Z")
+            .RunAsync(write: input => input.WriteAsync("old"u8.ToArray()).AsTask());
+        string[] scenarios =
+        [
+            "normal",
+            "typed",
+            "backlog",
+            "refiltered",
+            "invisible",
+            "fifo",
+            "delayed",
+            "transactional",
+            "filters",
+            "retries",
+            "renewal",
+            "invalid",
+        ];
         await Task.WhenAll(scenarios.Select((scenario, index) => Tour(grpc[index % 3], scenario).RunAsync()));
-        await Tour(grpc[0], "crossing", $"NAME_SERVER={remoting[1]}").RunAsync();
+        string[] withRemoting = ["crossing", "provisioned"];
+        await Task.WhenAll(withRemoting.Select(scenario => Tour(grpc[0], scenario, $"NAME_SERVER={remoting[1]}").RunAsync()));
 
         await Logctl(node, "deadletters redrive retries.rmq.dlq --execute").RunAsync();
         await Tour(grpc[1], "redriven").RunAsync();
         Assert.Matches("order-17.*tea", await Logctl(node, "consume normal -o jsonl").OutputAsync());
+        Assert.Contains("RocketMQ gRPC consumers", (await Logctl(node, "consume normal --share-group normal").TryAsync()).Errors);
         Assert.Matches(@"fifo .*share", await Logctl(node, "groups list").OutputAsync());
         Assert.Matches(@"rocketmq.grpc.group +true", await Logctl(node, "config describe group/normal").OutputAsync());
         Assert.DoesNotContain(cluster.Nodes.SelectMany(one => one.Lines), line => line.Contains(" ERROR ", StringComparison.Ordinal));

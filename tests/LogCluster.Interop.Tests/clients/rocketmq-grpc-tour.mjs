@@ -1,6 +1,8 @@
 // Runs one scenario with the official Node.js client, on a topic and a group with the scenario's name. It fails with an assertion.
 // Usage: node rocketmq-grpc-tour.mjs ENDPOINT SCENARIO
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createConnection } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import grpc from "@grpc/grpc-js";
@@ -27,6 +29,19 @@ async function receive(consumer, count, { invisibleMs = 60_000, acknowledges = t
   return messages;
 }
 
+// Sends one request to NAME_SERVER, and returns the header of its response.
+async function callRemoting(code, extFields, body = "") {
+  const [host, port] = process.env.NAME_SERVER.split(":");
+  const [sizes, header] = [Buffer.alloc(8), JSON.stringify({ code, extFields, opaque: 1, flag: 0, language: "JAVA", version: 475 })];
+  sizes.writeInt32BE(4 + header.length + body.length);
+  sizes.writeInt32BE(header.length, 4);
+  const socket = createConnection(Number(port), host);
+  socket.write(Buffer.concat([sizes, Buffer.from(header + body)]));
+  const [response] = await once(socket, "data");
+  socket.destroy();
+  return JSON.parse(response.subarray(8, 8 + response.readInt32BE(4)));
+}
+
 const scenarios = {
   async normal() {
     const [producer, consumer] = [await clients.producer(name), await clients.simple(name, name)];
@@ -49,6 +64,44 @@ const scenarios = {
     await assert.rejects(send(producer, large + large), { code: Code.MESSAGE_BODY_TOO_LARGE });
     assert.ok(textsOf(await receive(await clients.simple(`${name}-late`, name), 5)).includes("tea"));
     await consumer.shutdown();
+  },
+
+  // The topic has rocketmq.message.type=FIFO.
+  async typed() {
+    const producer = await clients.producer(name);
+    await assert.rejects(send(producer, "plain"), { code: Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE });
+    await send(producer, "ordered", { messageGroup: "order-17" });
+    assert.deepEqual(textsOf(await receive(await clients.simple(name, name), 1)), ["ordered"]);
+  },
+
+  // A member with a new filter joins just before its messages arrive.
+  async refiltered() {
+    const producer = await clients.producer(name);
+    await send(producer, "old", { tag: "old" });
+    const { promise: started, resolve } = Promise.withResolvers();
+    await clients.push(name, name, () => (resolve(), ConsumeResult.SUCCESS), "old");
+    await started;
+    const joined = await clients.simple(name, name, "new");
+    await retry(() => joined.receive(1, 10_000));
+    for (let index = 0; index < 20; index++) await send(producer, "new", { tag: "new" });
+    await receive(joined, 20);
+  },
+
+  // Creates and deletes the group with the Remoting requests of mqadmin.
+  async provisioned() {
+    assert.equal((await callRemoting(200, {}, JSON.stringify({ groupName: name, retryMaxTimes: 3 }))).code, 0);
+    await send(await clients.producer(name), "tea");
+    const consumer = await clients.simple(name, name);
+    assert.deepEqual(textsOf(await receive(consumer, 1)), ["tea"]);
+    assert.equal((await callRemoting(200, {}, JSON.stringify({ groupName: name }))).code, 0);
+    assert.match((await callRemoting(208, { consumerGroup: name })).remark, /logctl groups describe/);
+    await consumer.shutdown();
+    while ((await callRemoting(207, { groupName: name })).code !== 0) await sleep(500);
+  },
+
+  // The topic has a record with a timestamp in 2020.
+  async backlog() {
+    assert.deepEqual(textsOf(await receive(await clients.simple(name, name), 1)), ["old"]);
   },
 
   async invisible() {
@@ -91,6 +144,7 @@ const scenarios = {
     assert.equal((await producer.recallMessage(name, recalled.recallHandle)).messageId, recalled.messageId);
     await send(producer, "due", { deliveryTimestamp });
     await assert.rejects(producer.recallMessage(name, early.recallHandle), /already due/);
+    await assert.rejects(producer.recallMessage(name, `${recalled.recallHandle}0`), /not the recall handle/);
     await assert.rejects(producer.recallMessage(name, "17:delayed"), /not the recall handle/);
     const messages = await receive(consumer, 2);
     assert.deepEqual(textsOf(messages), ["due", "early"]);
@@ -151,6 +205,8 @@ const scenarios = {
 
   // Follows a redrive of the previous scenario's dead letter.
   async redriven() {
+    const stranger = await clients.simple("retries", "unrelated");
+    for (let poll = 0; poll < 3; poll++) assert.deepEqual(await retry(() => stranger.receive(1, 10_000)), []);
     const [message] = await receive(await clients.simple("retries", "retries"), 1);
     assert.deepEqual([message.topic, `${message.body}`, message.deliveryAttempt], ["retries", "poison", 1]);
   },
@@ -221,6 +277,8 @@ const scenarios = {
     const entry = new service.AckMessageEntry().setReceiptHandle("nonsense");
     const ack = new service.AckMessageRequest().setGroup(resource(name)).setEntriesList([entry]);
     assert.equal(await call("ackMessage", ack), Code.INVALID_RECEIPT_HANDLE);
+    // NewLife.RocketMQ names no endpoints.
+    assert.equal(await call("queryRoute", new service.QueryRouteRequest().setTopic(resource(name))), Code.OK);
     assert.equal(await sendOne(gzip, gzipSync("valid")), Code.OK);
     const consumer = await clients.simple(name, name);
     await assert.rejects(consumer.receive(1, 13 * 3_600_000), { code: Code.ILLEGAL_INVISIBLE_TIME });

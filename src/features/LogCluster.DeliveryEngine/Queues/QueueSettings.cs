@@ -186,7 +186,7 @@ public sealed record QueueSettings
             DeliveryLimit = int.MaxValue,
             BackoffMs = isSet(BackoffKey) ? BackoffMs : 0,
             LocksMax = isSet(LocksMaxKey) ? LocksMax : DeliveryWindow.OpenRecordsLimit,
-            OffsetReset = isSet(OffsetResetKey) ? OffsetReset : "by_duration:P1D",
+            OffsetReset = isSet(OffsetResetKey) ? OffsetReset : "earliest",
         };
 
     /// <summary>Returns these settings with a queue declaration applied.</summary>

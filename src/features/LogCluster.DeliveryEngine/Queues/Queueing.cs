@@ -62,6 +62,16 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
             : new(error, []);
     }
 
+    /// <summary>Returns why a Kafka share consumer cannot join a group, or null. A leased group has no delivery limit for it.</summary>
+    public Fault? FaultOfKafkaMember(string groupId) =>
+        Services.Image.ConfigOfGroup(groupId, Services.Config).RocketmqGrpcGroup
+            ? new(
+                ErrorCode.GroupIdNotFound,
+                $"The group belongs to RocketMQ gRPC consumers. "
+                    + $"Choose another name, or delete the group and unset its {QueueSettings.LeasedKey}."
+            )
+            : null;
+
     /// <inheritdoc cref="ShareGroupService.AlterOffsetsAsync"/>
     public Task<Fault?> AlterOffsetsAsync(
         string groupId,

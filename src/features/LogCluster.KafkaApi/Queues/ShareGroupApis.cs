@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
@@ -10,7 +11,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Queues;
 
 /// <summary>ShareGroupHeartbeat 1: lets a member join, stay in and leave a share group.</summary>
-public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupProtocol protocol, CoordinatorTopic shareStateTopic)
+public sealed class ShareGroupHeartbeatHandler(Queueing queues, GroupProtocol protocol, CoordinatorTopic shareStateTopic)
     : ApiHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {
     protected override Admission Authorize(ShareGroupHeartbeatRequest request, RequestContext context) =>
@@ -20,8 +21,10 @@ public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupPr
     {
         if (protocol.CheckEnabled() is { } fault)
             return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
+        if (queues.FaultOfKafkaMember(request.GroupId) is { } conflict)
+            return new() { ErrorCode = conflict.Code, ErrorMessage = conflict.Message };
         await shareStateTopic.FindOrCreateAsync();
-        return await groups.HeartbeatAsync(request, GroupApis.ClientOf(context), context.Requester);
+        return await queues.Groups.HeartbeatAsync(request, GroupApis.ClientOf(context), context.Requester);
     }
 }
 

@@ -32,6 +32,9 @@ internal sealed class LeaseDelivery(
     /// <summary>The time for which a message that another member wants is hidden, so that this member gets past it.</summary>
     private const int OtherMemberDelayMs = 250;
 
+    /// <summary>The same for a redriven message, whose consumer may not be running.</summary>
+    private const int OtherMemberRetryDelayMs = 1_000;
+
     private const int FailureDelayMs = 10_000;
     private const int UnflushedBytesMax = 32 << 10;
 
@@ -39,6 +42,9 @@ internal sealed class LeaseDelivery(
 
     private readonly List<(ReceiptHandle Handle, LeaseAction Action, int DelayMs)> _settlements = [];
     private int _unflushedBytes;
+
+    /// <summary>Whether the coordinator has listed the filters during this delivery; null until it is asked.</summary>
+    private bool? _hasCurrentFilters;
 
     public required string LeaseId { get; init; }
 
@@ -99,11 +105,14 @@ internal sealed class LeaseDelivery(
 
     private async ValueTask DeliverAsync(AcquiredLease.Range range, string topic, Message message)
     {
-        var interest = topic == RocketMqTopics.RetriesOf(member.Group) ? Interest.Own : subscription.InterestIn(message);
+        var isRetry = topic == RocketMqTopics.RetriesOf(member.Group);
+        var interest = isRetry ? member.InterestInRetry(message) : await InterestInAsync(topic, message);
         var failures = range.DeliveryCount - 1;
         if (interest == Interest.OtherMember)
         {
-            Settle(range, message.Offset, LeaseAction.Return, OtherMemberDelayMs);
+            if (isRetry)
+                subscription.OnContested(grpc.Node.MonotonicMs);
+            Settle(range, message.Offset, LeaseAction.Return, isRetry ? OtherMemberRetryDelayMs : OtherMemberDelayMs);
         }
         else if (interest == Interest.None)
         {
@@ -118,6 +127,16 @@ internal sealed class LeaseDelivery(
         {
             await SendAsync(range, topic, message);
         }
+    }
+
+    /// <summary>Applies the filters. Only filters newer than the lease may skip a message, because a member may have joined.</summary>
+    private async ValueTask<Interest> InterestInAsync(string topic, Message message)
+    {
+        var interest = subscription.InterestIn(message);
+        if (interest != Interest.None || _hasCurrentFilters == true)
+            return interest;
+        _hasCurrentFilters ??= await member.RefreshFiltersAsync(topic, subscription);
+        return _hasCurrentFilters.Value ? subscription.InterestIn(message) : Interest.OtherMember;
     }
 
     private Task SendAsync(AcquiredLease.Range range, string topic, Message message)

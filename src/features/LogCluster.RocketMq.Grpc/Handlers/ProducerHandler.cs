@@ -49,6 +49,7 @@ internal sealed class ProducerHandler(
             throw StatusException.Unsupported("delayed and transactional messages in a batch");
         if (messages.Exists(message => message[PropertyNames.MessageGroup] != first[PropertyNames.MessageGroup]))
             throw new StatusException(V2.Code.IllegalMessageGroup, "All messages of a batch must have the same message group.");
+        CheckTypes(name, send);
         node.Metrics.OnReceived(messages.Count);
         var partition = PartitionFor(topic, first);
         var entries = messages.ConvertAll(message => new V2.SendResultEntry
@@ -92,7 +93,7 @@ internal sealed class ProducerHandler(
     {
         var exchange = FindExchange(call.Request, Fields.TopicOf(recall.Topic))
             ?? throw new StatusException(V2.Code.BadRequest, $"The topic {recall.Topic.Name} has no delayed messages.");
-        var handle = RecallHandle.Parse(recall.RecallHandle);
+        var handle = RecallHandle.Parse(recall.RecallHandle, Fields.TopicOf(recall.Topic));
         List<RecordHeader> headers =
         [
             RecordHeader.OfText(QueueHeaders.Action, "cancel"),
@@ -120,6 +121,25 @@ internal sealed class ProducerHandler(
             : name;
     }
 
+    private void CheckTypes(string topic, V2.SendMessageRequest send)
+    {
+        var allowed = topics.MessageTypeOf(topic);
+        if (allowed == TopicDirectory.AnyMessageType)
+            return;
+        if (send.Messages.Select(sent => TypeOf(sent.SystemProperties)).FirstOrDefault(type => type != allowed) is { } other)
+            throw new StatusException(
+                V2.Code.MessagePropertyConflictWithType,
+                $"The topic {Names.WireTopic(topic)} accepts only {allowed} messages, not {other}. "
+                    + $"Change its {RocketMqTopics.MessageTypeKey}."
+            );
+
+        static string TypeOf(V2.SystemProperties system) =>
+            system.MessageType == V2.MessageType.Transaction ? "TRANSACTION"
+            : system.DeliveryTimestamp is not null ? "DELAY"
+            : system.MessageGroup.Length > 0 ? "FIFO"
+            : "NORMAL";
+    }
+
     private TopicImage? FindExchange(Request request, string topic) =>
         topics.Find(request, topic, AclOperation.Write) is null
             ? throw TopicDirectory.NotFound(topic)
@@ -130,7 +150,7 @@ internal sealed class ProducerHandler(
     {
         if (dueMs is not null)
         {
-            result.RecallHandle = $"{new RecallHandle(dueMs.Value, result.MessageId)}";
+            result.RecallHandle = $"{new RecallHandle(topic.Name, dueMs.Value, result.MessageId)}";
             List<(string, string)> instructions = [(QueueHeaders.DeliverAt, $"{dueMs}"), (QueueHeaders.MessageId, result.RecallHandle)];
             await store.DeferAsync(request, topic, partition, message, instructions);
             return;

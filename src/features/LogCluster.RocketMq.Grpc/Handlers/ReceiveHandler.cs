@@ -63,7 +63,7 @@ internal sealed class ReceiveHandler(GrpcContext grpc, RouteHandler routes, Leas
             foreach (var led in leaders.Where(led => !subscription.IsWaitingFor(led.Key)))
             {
                 aborted.ThrowIfCancellationRequested();
-                var leaseId = $"{Node.NewId()}";
+                var leaseId = member.NewLeaseId();
                 if (
                     await member.Router.AcquireAsync(led, leaseId, Math.Min(receive.BatchSize, BatchSizeMax), leaseMs) is not [_, ..] ranges
                 )

@@ -3,6 +3,7 @@ using LogCluster.RocketMq.Grpc.Wire;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Topics;
 using LogCluster.RocketMq.Wire;
+using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.RocketMq.Grpc.Handlers;
 
@@ -35,16 +36,39 @@ internal sealed class RouteHandler(RocketMqContext node, TopicDirectory topics)
         topics.Find(call.Request, name, operation)
         ?? (node.Config.AutoCreateTopicsEnable || RocketMqTopics.GroupOf(name) is not null ? null : throw TopicDirectory.NotFound(name));
 
+    /// <summary>Returns the endpoints for a client that names none, such as NewLife.RocketMQ.</summary>
+    private static V2.Endpoints EndpointsOf(HostString authority) =>
+        new()
+        {
+            // The values of the enum AddressScheme.
+            Scheme = Uri.CheckHostName(authority.Host) switch
+            {
+                UriHostNameType.IPv4 => 1,
+                UriHostNameType.IPv6 => 2,
+                _ => 3,
+            },
+            Addresses =
+            {
+                new V2.Address
+                {
+                    Host = authority.Host.Trim('[', ']'),
+                    Port = authority.Port ?? throw new StatusException(V2.Code.IllegalAccessPoint, "The request names no endpoints."),
+                },
+            },
+        };
+
     private V2.MessageQueue QueueOf(GrpcCall call, V2.Resource topic, V2.Endpoints? endpoints)
     {
         FindOrExpect(call, Fields.TopicOf(topic), AclOperation.Describe);
-        if (endpoints is not { Addresses.Count: > 0 })
-            throw new StatusException(V2.Code.IllegalAccessPoint, "The request lacks the endpoints that the client has connected to.");
         return new()
         {
             Topic = topic,
             Permission = V2.Permission.ReadWrite,
-            Broker = new() { Name = Names.Broker, Endpoints = endpoints },
+            Broker = new()
+            {
+                Name = Names.Broker,
+                Endpoints = endpoints is { Addresses.Count: > 0 } ? endpoints : EndpointsOf(call.Authority),
+            },
             AcceptMessageTypes = { AcceptedTypes },
         };
     }

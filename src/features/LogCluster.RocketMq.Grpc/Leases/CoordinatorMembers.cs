@@ -37,7 +37,15 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
 
     private RocketMqContext Node => grpc.Node;
 
-    public async Task<LeaseMembership> ReportAsync(ReportLeaseMember report)
+    public void Register()
+    {
+        grpc.Links.Handle<ReportLeaseMember, LeaseMembership>(ReportAsync);
+        grpc.Links.Handle<ListLeaseFilters, LeaseFilters>(call =>
+            Task.FromResult(new LeaseFilters { Filters = FiltersOf(call.Group, call.Topic) })
+        );
+    }
+
+    private async Task<LeaseMembership> ReportAsync(ReportLeaseMember report)
     {
         if (report.Subscriptions is [])
             return Respond(await HeartbeatAsync(report, LeaveEpoch, topics: null));
@@ -81,6 +89,7 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
             return new(error, null);
         if (initialized.Any(id => id.TopicId != Node.Image.FindTopic(retries)?.Id) && !IsMarked(report.Group))
             return OtherClients;
+        await DeleteIfUnusedAsync(report);
         // This join fails for a group of another type, and applies the limits on groups.
         if (await HeartbeatAsync(report, JoinEpoch, [retries]) is { } refusal)
             return refusal;
@@ -99,11 +108,31 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
         return isKnown ? null : new(ErrorCode.CoordinatorLoadInProgress, null);
     }
 
+    /// <summary>Deletes a group without members and offsets, as mqadmin creates it, so that it can become a share group.</summary>
+    private async Task DeleteIfUnusedAsync(ReportLeaseMember report)
+    {
+        var groups = Node.Services.Groups;
+        var (_, remoting) = await groups.RocketMq.ListAsync(topic: null);
+        if (!remoting.Contains(report.Group, StringComparer.Ordinal))
+            return;
+        if (
+            await groups.RocketMq.InspectAsync(new() { Group = report.Group }) is
+            { Exists: true, HasLocks: false, Clients: [], Positions: [] }
+        )
+            await groups.DeleteGroupsAsync(new() { GroupsNames = [report.Group] }, RequesterOf(SenderOf(report)));
+    }
+
+    private static Sender SenderOf(ReportLeaseMember report) => RocketMqContext.SenderOf(report.Caller, "RocketMQ group membership");
+
+    private Requester RequesterOf(Sender sender) =>
+        new(sender.Caller, RocketMqContext.ClientId, change =>
+            Node.Services.Authorizer.Audit.Changed(sender.Caller, sender.Request, change)
+        );
+
     private async Task<Fault?> HeartbeatAsync(ReportLeaseMember report, int epoch, List<string>? topics)
     {
-        var sender = RocketMqContext.SenderOf(report.Caller, "RocketMQ group membership");
-        var authorizer = Node.Services.Authorizer;
-        if (authorizer.AccessOf(sender).CheckGroupMember(report.Group) is { } denial)
+        var sender = SenderOf(report);
+        if (Node.Services.Authorizer.AccessOf(sender).CheckGroupMember(report.Group) is { } denial)
             return denial;
         var response = await queues.Engine.Groups.HeartbeatAsync(
             new()
@@ -114,9 +143,7 @@ internal sealed class CoordinatorMembers(GrpcContext grpc, ShareGroupPart queues
                 SubscribedTopicNames = topics,
             },
             new ClientIdentity(report.ClientId, $"/{sender.Caller.Host}"),
-            new Requester(sender.Caller, RocketMqContext.ClientId, change =>
-                authorizer.Audit.Changed(sender.Caller, sender.Request, change)
-            )
+            RequesterOf(sender)
         );
         return response.ErrorCode switch
         {

@@ -1,8 +1,10 @@
 using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Grpc.Runtime;
 using LogCluster.RocketMq.Grpc.Wire;
+using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Wire;
 
@@ -28,6 +30,8 @@ internal sealed class GroupMember
     private readonly MemoryCharge _memory;
     private readonly Dictionary<string, (Subscription Subscription, long UsedMs)> _topics = new(StringComparer.Ordinal);
 
+    private long _leaseCount;
+
     /// <summary>The partitions whose share state exists, by topic id.</summary>
     private volatile Dictionary<Uuid, List<int>> _initialized = [];
 
@@ -44,6 +48,8 @@ internal sealed class GroupMember
     public LeaseRouter Router { get; }
 
     public AutoRenewal Renewal { get; }
+
+    public string NewLeaseId() => ShareLeases.IdOf(_memberId, Interlocked.Increment(ref _leaseCount));
 
     /// <summary>Subscribes to a topic, and waits until the group can lease from it. The caller has checked the permissions.</summary>
     public async ValueTask<Subscription> SubscribeAsync(TopicImage topic, string filter)
@@ -71,6 +77,29 @@ internal sealed class GroupMember
 
         ErrorCode ErrorOf(LeaseMembership one) =>
             one.ErrorCode == ErrorCode.None && !IsInitialized() ? ErrorCode.CoordinatorLoadInProgress : one.ErrorCode;
+    }
+
+    /// <summary>Fetches the other members' current filters. Returns false if the coordinator does not know them.</summary>
+    public async Task<bool> RefreshFiltersAsync(string topic, Subscription subscription)
+    {
+        var coordinator = _grpc.Node.Cluster.CoordinatorOf(SystemTopic.Offsets, Group);
+        var listed = await _grpc.Links.CallAsync<LeaseFilters>(coordinator, new ListLeaseFilters { Group = Group, Topic = topic });
+        // A new coordinator lists nothing until the members have reported again.
+        if (listed?.Filters.Contains(subscription.Filter, StringComparer.Ordinal) != true)
+            return false;
+        subscription.OnReported(listed.Filters, _grpc.Node.MonotonicMs);
+        return true;
+    }
+
+    /// <summary>Decides who receives a redriven message: a member that subscribes to its original topic. No filter discards it.</summary>
+    public Interest InterestInRetry(Message message)
+    {
+        if (message[PropertyNames.RetryTopic] is not { } origin)
+            return Interest.Own;
+        Subscription? subscription;
+        lock (_topics)
+            subscription = _topics.FirstOrDefault(topic => Names.WireTopic(topic.Key) == origin).Value.Subscription;
+        return subscription is null || subscription.InterestIn(message) == Interest.OtherMember ? Interest.OtherMember : Interest.Own;
     }
 
     /// <summary>Returns the partitions of a topic from which the group can lease. New partitions appear with the next report.</summary>

@@ -10,11 +10,12 @@ internal sealed class Subscription(string filter)
     private readonly MessageFilter _own = Fields.ParseFilter(filter);
     private readonly Dictionary<string, (MessageFilter Filter, long SeenMs)> _others = new(StringComparer.Ordinal);
     private readonly Dictionary<NodeId, Task> _waits = [];
+    private long? _contestedMs;
 
     public string Filter => filter;
 
-    /// <summary>Whether other members use another filter.</summary>
-    public bool IsContested => _others.Count > 0;
+    /// <summary>Whether other members use another filter, or a redriven message for another member was seen recently.</summary>
+    public bool IsContested => _others.Count > 0 || _contestedMs is not null;
 
     /// <summary>The estimated memory of the parsed filters.</summary>
     public long SizeBytes
@@ -35,7 +36,15 @@ internal sealed class Subscription(string filter)
                 _others[other] = (_others.GetValueOrDefault(other).Filter ?? Fields.ParseFilter(other), monotonicMs);
             foreach (var (old, _) in _others.Where(other => monotonicMs - other.Value.SeenMs > CoordinatorMembers.FilterMemoryMs))
                 _others.Remove(old);
+            if (monotonicMs - _contestedMs > CoordinatorMembers.FilterMemoryMs)
+                _contestedMs = null;
         }
+    }
+
+    public void OnContested(long monotonicMs)
+    {
+        lock (_lock)
+            _contestedMs = monotonicMs;
     }
 
     /// <exception cref="StatusException">The consumer's filter exceeds its work limit for this message.</exception>

@@ -59,6 +59,8 @@ internal sealed class GrpcContext
             Kind<SettledLeases>(),
             Kind<RenewLeases>(),
             Kind<RenewedLeases>(),
+            Kind<ListLeaseFilters>(),
+            Kind<LeaseFilters>(),
         ];
 
         public (sbyte Kind, ReadOnlyMemory<byte> Bytes) Encode(IMessage message) =>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 
 namespace LogCluster.RocketMq.Grpc.Wire;
 
@@ -21,21 +22,24 @@ internal readonly record struct ReceiptHandle(TopicIdPartition Partition, long O
 }
 
 /// <summary>Identifies a delayed message, together with the duplicates that retries of its send have created.</summary>
-internal readonly record struct RecallHandle(long DueMs, string MessageId)
+internal readonly record struct RecallHandle(string Topic, long DueMs, string MessageId)
 {
     /// <summary>The prefix distinguishes the handle from the id of a half message, which begins with a digit.</summary>
     private const string Prefix = "recall";
 
     private const int LengthMax = 300;
 
-    /// <exception cref="StatusException">The text is not a recall handle.</exception>
-    public static RecallHandle Parse(string text) =>
+    /// <exception cref="StatusException">The text is not a recall handle of the topic.</exception>
+    public static RecallHandle Parse(string text, string topic) =>
         text.Length <= LengthMax
-        && text.Split(':', 3) is [Prefix, var due, { Length: > 0 } messageId]
+        && text.Split(':', 4) is [Prefix, _, var due, { Length: > 0 } messageId]
         && long.TryParse(due, NumberStyles.None, CultureInfo.InvariantCulture, out var dueMs)
-            ? new(dueMs, messageId)
-            : throw new StatusException(V2.Code.BadRequest, $"'{Excerpt.Of(text)}' is not the recall handle of a delayed message.");
+        && new RecallHandle(topic, dueMs, messageId) is var handle
+        && $"{handle}" == text
+            ? handle
+            : throw new StatusException(V2.Code.BadRequest, $"'{Excerpt.Of(text)}' is not the recall handle of a message in this topic.");
 
-    /// <summary>Returns the handle, which is also the message's id in the exchange.</summary>
-    public override string ToString() => $"{Prefix}:{DueMs}:{MessageId}";
+    /// <summary>Returns the handle, which is also the message's id in the exchange. Its checksum covers the topic.</summary>
+    public override string ToString() =>
+        $"{Prefix}:{Crc32C.Compute(Encoding.UTF8.GetBytes($"{Topic}:{DueMs}:{MessageId}")):x8}:{DueMs}:{MessageId}";
 }

@@ -23,10 +23,11 @@ internal sealed class GroupCommands(RocketMqContext node)
         );
         links.Handle<DeleteSubscriptionGroup, SubscriptionGroupList>(async call =>
         {
-            var deleted = await node.Services.Groups.DeleteGroupsAsync(
-                new() { GroupsNames = [call.Group] },
-                RequesterOf(call.Caller, RequestCode.DeleteGroup)
-            );
+            var requester = RequesterOf(call.Caller, RequestCode.DeleteGroup);
+            // A gRPC group first loses its share states. If that fails, the coordinator refuses to delete it.
+            if (node.Image.ConfigOfGroup(call.Group, node.Config).RocketmqGrpcGroup)
+                await node.Queues.DeleteOffsetsAsync(call.Group, topicIds: null, requester);
+            var deleted = await node.Services.Groups.DeleteGroupsAsync(new() { GroupsNames = [call.Group] }, requester);
             return new() { ErrorCode = deleted.Results[0].ErrorCode };
         });
         links.Handle<ListSubscriptionGroups, SubscriptionGroupList>(async call =>

@@ -1,5 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Partitions;
@@ -17,8 +19,6 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
     [
         ("consumeEnable", "true", "use logctl groups pause"),
         ("retryQueueNums", "1", "a retry topic has one queue"),
-        ("retryMaxTimes", $"{RetryHandler.DefaultRetriesMax}", "set maxReconsumeTimes in the consumer"),
-        ("consumeMessageOrderly", "false", "it applies only to pop consumption; use an orderly listener"),
         ("consumeTimeoutMinute", "15", "set consumeTimeout in the consumer"),
         ("notifyConsumerIdsChangedEnable", "true", "members are always notified"),
         ("brokerId", "0", "every node serves consumers"),
@@ -28,15 +28,26 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         ("attributes", "{}", "omit them"),
     ];
 
-    /// <summary>Handles request 200. Groups have no settings, so it only creates the group.</summary>
+    /// <summary>
+    /// Handles request 200, which creates a group. As in RocketMQ, its retry limit and ordering apply only to gRPC consumers, because
+    /// Remoting consumers choose their own.
+    /// </summary>
     public async Task<Command> UpdateAsync(Request request)
     {
-        var group = request.RequireGroup(GroupAccess.CheckGroupCommit, request.Command.ReadJson(ReadConfig));
-        await coordinator.CallAsync<SubscriptionGroupList>(
-            group,
-            new CreateSubscriptionGroup { Group = group, Caller = $"{request.Sender.Caller}" },
-            one => one.ErrorCode
-        );
+        var (name, retriesMax, isOrdered) = request.Command.ReadJson(ReadConfig);
+        var group = request.RequireGroup(GroupAccess.CheckGroupCommit, name);
+        var (current, changes) = (SettingsOf(group), new List<SettingChange>());
+        if (retriesMax.Length > 0 && retriesMax != $"{current.RocketmqGrpcRetriesMax}")
+            changes.Add(new("rocketmq.grpc.retries.max", retriesMax));
+        if (isOrdered is { } wanted && wanted != IsOrdered(current))
+            changes.Add(new("share.ordering", wanted ? "key" : "none"));
+        if (changes.Count > 0)
+            request.Require(AclOperation.AlterConfigs, Resource.Group(group));
+        var creation = new CreateSubscriptionGroup { Group = group, Caller = $"{request.Sender.Caller}" };
+        if (!current.RocketmqGrpcGroup)
+            await coordinator.CallAsync<SubscriptionGroupList>(group, creation, one => one.ErrorCode);
+        if (changes.Count > 0)
+            await node.StoreAsync(new(ConfigResource.GroupType, group), changes);
         return Command.Success();
     }
 
@@ -75,7 +86,11 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
     /// <summary>Handles request 208: the committed offset and the end offset of each queue.</summary>
     public async Task<Command> GetProgressAsync(Request request)
     {
-        var group = await coordinator.InspectAsync(request.Group(GroupAccess.CheckGroupDescription));
+        var id = request.Group(GroupAccess.CheckGroupDescription);
+        var group = await coordinator.InspectAsync(id);
+        // Such a group acknowledges single messages, so no offset describes its progress.
+        if (SettingsOf(id).RocketmqGrpcGroup && group is { Clients: [], Positions: [] })
+            throw RemotingException.Unsupported("reporting the progress of a gRPC group; use logctl groups describe");
         var committed = group.Positions.ToDictionary(
             position => new TopicPartition(position.Topic, position.Partition),
             position => position.Offset
@@ -141,7 +156,7 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         }
     }
 
-    private static string ReadConfig(JsonElement json)
+    private static (string Group, string RetriesMax, bool? IsOrdered) ReadConfig(JsonElement json)
     {
         foreach (var (name, supported, advice) in FixedSettings)
         {
@@ -155,8 +170,13 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         // RocketMQ itself never reads consumeFromMinEnable.
         if (json.Text("consumeBroadcastEnable") == "false" && json.Text("consumeFromMinEnable") != "false")
             throw RemotingException.Unsupported("consumeBroadcastEnable=false, because every group may broadcast; set it to true");
-        return Names.KafkaGroup(json.Text("groupName"));
+        var orderly = json.Text("consumeMessageOrderly");
+        return (Names.KafkaGroup(json.Text("groupName")), json.Text("retryMaxTimes"), orderly.Length == 0 ? null : orderly == "true");
     }
+
+    private static bool IsOrdered(GroupConfig settings) => settings.ShareOrdering == "key";
+
+    private GroupConfig SettingsOf(string group) => node.Image.ConfigOfGroup(group, node.Config);
 
     private static bool IsDefaultRetryPolicy(JsonElement policy) =>
         policy.Text("type") is "" or "CUSTOMIZED" && policy.Text("customizedRetryPolicy") == "";
@@ -168,6 +188,7 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
             ["consumeEnable"] = !node.Image.IsHeld(group),
             ["consumeBroadcastEnable"] = true,
             ["retryQueueNums"] = 1,
-            ["retryMaxTimes"] = RetryHandler.DefaultRetriesMax,
+            ["retryMaxTimes"] = SettingsOf(group).RocketmqGrpcRetriesMax,
+            ["consumeMessageOrderly"] = IsOrdered(SettingsOf(group)),
         };
 }

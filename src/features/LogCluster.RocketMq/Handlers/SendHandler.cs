@@ -71,7 +71,10 @@ internal sealed class SendHandler(
         {
             case [(var timing, true)]:
                 var (handle, token) = await transactions.PrepareAsync(request, topic, partition, messages[0], timing);
-                return Respond(request, partition, handle, [token]);
+                var prepared = Respond(request, partition, handle, [token]);
+                // NewLife.RocketMQ reads the token from this field.
+                prepared["offsetMsgId"] = prepared["msgId"];
+                return prepared;
             case [(var timing, false)]:
                 return RespondPending(request, partition, (await store.DeferAsync(request, topic, partition, messages[0], timing)).Offset);
             default:

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using LogCluster.Node.Controllers;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Groups;
 using LogCluster.RocketMq.Partitions;
@@ -17,13 +18,20 @@ internal sealed class TopicAdminHandler(
     GroupCommands coordinator
 )
 {
-    /// <summary>The topic attributes that have no effect on Remoting clients, in RocketMQ too.</summary>
-    private static readonly string[] NeutralAttributes =
-    [
-        "+queue.type=SimpleCQ",
-        "+cleanup.policy=DELETE",
-        .. "UNSPECIFIED NORMAL FIFO DELAY TRANSACTION MIXED".Split(' ').Select(type => $"+message.type={type}"),
-    ];
+    /// <summary>The topic attributes that name RocketMQ's defaults.</summary>
+    private static readonly string[] NeutralAttributes = ["+queue.type=SimpleCQ", "+cleanup.policy=DELETE"];
+
+    /// <summary>The value of <see cref="RocketMqTopics.MessageTypeKey"/> for each supported attribute.</summary>
+    private static readonly Dictionary<string, string> MessageTypes = new(StringComparer.OrdinalIgnoreCase)
+    {
+        ["+message.type=NORMAL"] = "NORMAL",
+        ["+message.type=FIFO"] = "FIFO",
+        ["+message.type=DELAY"] = "DELAY",
+        ["+message.type=TRANSACTION"] = "TRANSACTION",
+        ["+message.type=MIXED"] = TopicDirectory.AnyMessageType,
+        ["+message.type=UNSPECIFIED"] = TopicDirectory.AnyMessageType,
+        ["-message.type"] = TopicDirectory.AnyMessageType,
+    };
 
     public static Command RespondWithList(IEnumerable<string> names) => JsonBodies.Respond(new() { ["topicList"] = names.ToJson() });
 
@@ -42,20 +50,22 @@ internal sealed class TopicAdminHandler(
             throw RemotingException.Unsupported("unit topics; omit topicSysFlag");
         if (command.Optional("topicFilterType") is not (null or "SINGLE_TAG"))
             throw RemotingException.Unsupported("a topicFilterType other than SINGLE_TAG");
-        if (
-            command.Optional("attributes")?.Split(',').Except(NeutralAttributes, StringComparer.OrdinalIgnoreCase).FirstOrDefault() is
-            { } attribute
-        )
+        var attributes = command.Optional("attributes")?.Split(',').Except(NeutralAttributes, StringComparer.OrdinalIgnoreCase).ToList()
+            ?? [];
+        if (attributes.Find(one => !MessageTypes.ContainsKey(one)) is { } attribute)
             throw RemotingException.Unsupported($"the topic attribute {Excerpt.Of(attribute)}");
         if (count is < 1 or > PhysicalOffset.PendingPartition || name == Names.DefaultTopic || name == node.ClusterName)
             throw RemotingException.Invalid(
                 $"A topic requires a name that is not reserved, and 1 to {PhysicalOffset.PendingPartition} queues."
             );
+        var isNew = node.Image.FindTopic(name) is null;
         var topic = RocketMqTopics.GroupOf(name) is not null
             ? await provisioner.EnsureGroupTopicAsync(request, name, source: null)
             : topics.Find(request, name, AclOperation.Describe) ?? await provisioner.CreateAsync(request, name, count);
         if (topic.Partitions.Count > count)
             throw RemotingException.Unsupported($"removing queues; {command["topic"]} has {topic.Partitions.Count}");
+        if (attributes is [.., var typeAttribute])
+            await SetMessageTypeAsync(request, name, MessageTypes[typeAttribute], isNew);
         if (topic.Partitions.Count == count)
             return Command.Success();
         var added = await node.Services.Topics.AddPartitionsAsync(
@@ -139,12 +149,23 @@ internal sealed class TopicAdminHandler(
         }
     }
 
-    private static JsonObject ConfigOf(string topic, int queueCount) =>
+    /// <param name="isNew">Whether the request has created the topic, which permits choosing its settings.</param>
+    private async Task SetMessageTypeAsync(Request request, string topic, string type, bool isNew)
+    {
+        if (topics.MessageTypeOf(topic) == type)
+            return;
+        if (!isNew)
+            request.Require(AclOperation.AlterConfigs, Resource.Topic(topic));
+        await node.StoreAsync(ConfigResource.Topic(topic), new SettingChange(RocketMqTopics.MessageTypeKey, type));
+    }
+
+    private JsonObject ConfigOf(string topic, int queueCount) =>
         new()
         {
             ["topicName"] = Names.WireTopic(topic),
             ["readQueueNums"] = queueCount,
             ["writeQueueNums"] = queueCount,
             ["perm"] = RouteHandler.ReadWrite,
+            ["attributes"] = new JsonObject { ["message.type"] = topics.MessageTypeOf(topic) },
         };
 }

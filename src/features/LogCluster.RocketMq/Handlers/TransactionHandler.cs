@@ -92,6 +92,8 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
     public async Task DecideAsync(Request request, TopicImage exchange, long token, string group, string action)
     {
         request.Require(AclOperation.Write, RocketMqTopics.OwnerOf(exchange.Name)!.Value);
+        if (token <= 0)
+            throw RemotingException.Invalid("The request does not identify a half message: its commitLogOffset is missing.");
         var id = IdOf(token, group);
         await store.InstructAsync(
             request,
@@ -130,7 +132,7 @@ internal sealed class TransactionHandler(RocketMqContext node, TopicDirectory to
 
     private long NewToken(Message message) =>
         node.Failpoints.IssuesUniqueTokens
-            ? ((long)node.NextRandom() << 31) + node.NextRandom()
+            ? ((long)node.NextRandom() << 31) + node.NextRandom() + 1
             : Crc32.HashToUInt32(Encoding.UTF8.GetBytes(message[PropertyNames.UniqueKey]!));
 
     private OfferCheckBack? BuildCheckBack(TopicImage exchange, ExchangeMessage pending)

@@ -1,4 +1,6 @@
 using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Links;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Modules;
@@ -52,6 +54,8 @@ internal sealed class RocketMqContext : FeatureRuntime
     public ILogger Logger { get; }
 
     public NodeLinks Links { get; }
+
+    public Queueing Queues => Host.Parts.Require<ShareGroupPart>().Engine;
 
     public string ClusterName => field ??= Host.Node.Config.RocketmqClusterName!;
 

@@ -10,6 +10,9 @@ namespace LogCluster.RocketMq.Topics;
 /// <summary>Looks up topics by their Kafka names, and authorizes their use. Throws <see cref="RemotingException"/>. Thread-safe.</summary>
 internal sealed class TopicDirectory(RocketMqContext node)
 {
+    /// <summary>The default of <see cref="RocketMqTopics.MessageTypeKey"/>.</summary>
+    public const string AnyMessageType = "MIXED";
+
     private volatile Lookups _lookups = new(MetadataImage.Empty);
 
     private Lookups Current => _lookups is var known && ReferenceEquals(known.Image, node.Image) ? known : _lookups = new(node.Image);
@@ -28,6 +31,9 @@ internal sealed class TopicDirectory(RocketMqContext node)
         Current is var known && known.Targets.TryGetValue(topic, out var target)
             ? target
             : known.Targets[topic] = DeliveryTarget.Find(topic, known.Image, node.Config) ?? throw NotFound(topic);
+
+    public string MessageTypeOf(string topic) =>
+        node.Image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(RocketMqTopics.MessageTypeKey, AnyMessageType).Trim();
 
     /// <summary>Returns the topics that the caller may describe.</summary>
     public IEnumerable<TopicImage> VisibleTo(Request request) =>

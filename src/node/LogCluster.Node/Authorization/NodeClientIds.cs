@@ -24,6 +24,7 @@ public static class NodeClientIds
         "exchanges-",
         "amqp-links-",
         "amqp-writes-",
+        "rocketmq-leases-",
         "rocketmq-links-",
         "rocketmq-writes-",
         "backup-",
