@@ -155,6 +155,10 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
         Assert.Equal(["0 value 0", "1 value 1", "2 value 2"], copied.Order(StringComparer.Ordinal));
         Assert.Equal(3, (await Logctl.ColumnsAsync($"search {source} --key same", "value")).Length);
         (await Logctl.RunAsync($"produce {narrow} --format jsonl", export)).Failed(1, "Line 2 belongs in partition 1");
+        var (file, empty) = (_directory.Write("export.jsonl", export), await live.NewTopicAsync(1));
+        foreach (var option in (string[])["", " --dry-run"])
+            (await Logctl.RunAsync($"produce {empty} --format jsonl --file {file}{option}")).Failed(1, "Nothing was written.");
+        Assert.Empty(await Logctl.LinesAsync($"consume {empty}"));
         await Logctl.LinesAsync($"produce {narrow} --format jsonl --partitioner murmur2", export);
         (await Logctl.RunAsync($"produce {copy} --format jsonl", """{"value":"v","timestamp":"today"}""")).Failed(
             1,

@@ -55,6 +55,9 @@ internal static class ProduceCommand
         }
 
         var targets = partition is { } wanted ? [topic.RequirePartition(wanted)] : topic.Ids;
+        var files = context.Get(options.Files) ?? [];
+        if (context.IsDryRun || context.Get(options.Format) == "jsonl")
+            await CheckFilesAsync(context, files, layout, topic, context.Get(options.Whole));
         if (context.OnlyPreviews($"write the input to {topic.Name}"))
             return;
         var reachable = await context.Cluster.Leaders.WithoutLostAsync(targets);
@@ -76,8 +79,10 @@ internal static class ProduceCommand
         };
         using var producer = await RecordProducer.CreateAsync(context.Cluster, topic, settings);
         using var progress = Progress.Start("records written");
-        var files = context.Get(options.Files) ?? [];
         var written = 0L;
+        using var interruption = context.Cancellation.Register(() =>
+            CommandContext.Errors.WriteLine($"Up to {Plural.Of(Volatile.Read(ref written), "record")} may have been written.")
+        );
         foreach (var file in files.Length == 0 ? ["-"] : files)
         {
             await using var input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
@@ -88,11 +93,7 @@ internal static class ProduceCommand
                 try
                 {
                     var record = layout.Read(line);
-                    if (record.Partition is { } own && topic.Find(own) is null)
-                        throw new FormatException(
-                            $"belongs in partition {own}, but {topic.Name} has {Plural.Of(topic.Partitions.Count, "partition")}. "
-                                + "Add partitions, or partition the records by key with --partitioner murmur2"
-                        );
+                    RequirePartition(topic, record.Partition);
                     await producer.AppendAsync(
                         partition ?? record.Partition,
                         record.TimestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
@@ -132,6 +133,52 @@ internal static class ProduceCommand
             Report(context, producer);
         else if (!Console.IsErrorRedirected)
             CommandContext.Errors.WriteLine(Receipt(topic.Name, producer.Produced));
+    }
+
+    /// <summary>Parses the files before the first write, because repeating a partial import would duplicate records.</summary>
+    private static async Task CheckFilesAsync(CommandContext context, string[] files, RecordLayout layout, TopicInfo topic, bool isWhole)
+    {
+        var keyedPartitionMax = -1;
+        // A pipe can be read only once. It has no length, or is a link such as /dev/fd/63.
+        foreach (
+            var file in files.Where(file =>
+                file != "-" && new FileInfo(file) is not ({ Exists: true, Length: 0 } or { LinkTarget: not null })
+            )
+        )
+        {
+            await using var input = File.OpenRead(file);
+            var number = 0L;
+            await foreach (var line in ReadRecordsAsync(input, isWhole, () => Task.CompletedTask, context.Cancellation))
+            {
+                number++;
+                try
+                {
+                    var record = layout.Read(line);
+                    RequirePartition(topic, record.Partition);
+                    if (record is { Key: not null, Partition: { } own })
+                        keyedPartitionMax = Math.Max(keyedPartitionMax, own);
+                }
+                catch (FormatException e)
+                {
+                    throw new LogctlException($"{LineOf(file, number)} {e.Message}. Nothing was written.");
+                }
+            }
+        }
+
+        if (keyedPartitionMax >= 0 && keyedPartitionMax < topic.Partitions.Count - 1)
+            CommandContext.Errors.WriteLine(
+                $"The records keep their partitions, up to {keyedPartitionMax}, but {topic.Name} has {topic.Partitions.Count}. If their "
+                    + "topic had fewer, new records of a key go to another partition. To avoid that, use --partitioner murmur2."
+            );
+    }
+
+    private static void RequirePartition(TopicInfo topic, int? partition)
+    {
+        if (partition < 0 || partition >= topic.Partitions.Count)
+            throw new FormatException(
+                $"belongs in partition {partition}, but {topic.Name} has {Plural.Of(topic.Partitions.Count, "partition")}. "
+                    + "Add partitions, or partition the records by key with --partitioner murmur2"
+            );
     }
 
     private static async Task<Func<byte[], byte[]>> OpenEncoderAsync(CommandContext context, string topic, bool isKey, string? choice) =>
