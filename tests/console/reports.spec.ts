@@ -103,6 +103,62 @@ test("a policy and a shorter retention show what they delete, and require a conf
   await confirm(page, "Save", "audit");
 });
 
+test("a confirmation does not cover a queue that has grown or was recreated since the preview", async ({ page }) => {
+  const { channel } = await openChannel();
+  const fillUp = (count: number) => publish(channel, "payments", ...Array.from({ length: count }, String));
+  async function expectRefusal(verb: string, reason: string, replanned: string) {
+    await button(dialog(page), verb).click();
+    await expect(dialog(page).getByRole("alert")).toContainText(reason);
+    await expect(dialog(page)).toContainText(replanned);
+  }
+  await channel.assertQueue("payments");
+  await page.goto("/vhosts?tab=policies");
+  await button(page, "Add policy").click();
+  await fill(dialog(page), { Name: "short", Pattern: "^payments$", Definition: "max-length=10" });
+  await expect(rows(page, "Preview").first()).toBeVisible();
+  await fillUp(50);
+  await expect.poll(() => cluster.logctl("queues describe payments -o json")).toMatch(/"ready": ?50/);
+  await expectRefusal("Save", "remove 40 messages instead of 0", "removes up to 40 messages");
+
+  await page.goto("/queue?name=payments&vhost=/");
+  await button(page, "Purge").click();
+  await expect(rows(page, "Preview")).toContainText("50 messages");
+  await fill(dialog(page), { "Type payments to confirm": "payments" });
+  await channel.deleteQueue("payments");
+  await channel.assertQueue("payments");
+  await fillUp(7);
+  await expectRefusal("Purge", "was recreated", "7 messages");
+  expect(await depthOf(channel, "payments")).toBe(7);
+});
+
+test("the clients page names a client, and closes its connection", async ({ page }) => {
+  const { connection, channel } = await openChannel("noisy-importer");
+  const closed = new Promise((resolve) => connection.on("close", resolve));
+  await channel.assertQueue("imports");
+  await publish(channel, "imports", "a");
+  await page.goto("/clients");
+  const client = row(page, "Clients", "noisy-importer");
+  await expect(client).toContainText("amqplib");
+  await inspect(page, "clients");
+  await button(client, "Set quota").click();
+  await expect(dialog(page).getByLabel("Client id")).toHaveValue("amqp");
+  await button(dialog(page), "Back").click();
+  await button(client, "Close").click();
+  await submit(page, "Close connections");
+  await closed;
+});
+
+test("the outages page shows what stops without the only node", async ({ page }) => {
+  await cluster.logctl("topics create alone");
+  await page.goto("/outages");
+  await expect(row(page, "Outages", "node 1")).toContainText("no majority");
+  await inspect(page, "outages");
+  await button(page, "Rehearse several failures").click();
+  await fill(dialog(page), { "Nodes that lose their disks": "1" });
+  await button(dialog(page), "Preview").click();
+  await expect(row(page, "Effects", "alone")).toContainText("data loss");
+});
+
 test("forms reject mistakes before the confirmation, and an exact ACL differs from a prefix ACL", async ({ page }) => {
   async function expectRefusal(verb: string, fields: Record<string, string>, reason: string) {
     await fill(dialog(page), fields);

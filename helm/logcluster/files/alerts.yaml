@@ -23,6 +23,16 @@ groups:
           description: "Fewer replicas are in sync than min.insync.replicas requires, so writes with acks=all fail."
           command: "logctl topics describe --under-replicated"
 
+      - alert: LogClusterOutageRisk
+        expr: max by (job, outage) (logcluster_partitions_at_risk) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The outage of one {{ $labels.outage }} would stop {{ $value }} partitions of {{ $labels.job }}"
+          description: "These partitions have too few in-sync replicas on other brokers or in other racks."
+          command: "logctl rehearse"
+
       # The second half also notices when no node responds at all.
       - alert: LogClusterNoController
         expr: (sum by (job) (logcluster_controller_active) == 0) or absent(logcluster_controller_active)

@@ -79,6 +79,8 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
             if (connection.Mute.IsOn)
                 await connection.Mute.WaitAsync(connection);
             var client = clients.Use(connection, http.Request.Headers["x-mq-client-id"].ToString());
+            connection.Activity.Name ??= http.Request.Headers["x-mq-client-id"];
+            connection.Activity.Software ??= $"grpc-{http.Request.Headers["x-mq-language"]} {http.Request.Headers["x-mq-client-version"]}";
             using var request = new Request(grpc.Node, client.Shared, NoCommand, $"RocketMQ {method}");
             await AdmitAsync(http, request, method);
             http.Features.Set(new GrpcCall(method, client, request, http.Request.Host));
@@ -87,6 +89,7 @@ internal sealed class CallGate(GrpcContext grpc, GrpcClients clients)
         catch (StatusException e)
         {
             grpc.OnRequest(method ?? "Unsupported", e.Status.Code);
+            connection.Activity.OnError();
             await RejectAsync(http.Response, e.Status);
         }
     }

@@ -112,6 +112,7 @@ internal sealed class MessagingApi(
                 grpc.Node.Report(e);
             status ??= new() { Code = V2.Code.InternalServerError, Message = "The call failed unexpectedly. See the log of the node." };
             grpc.OnRequest(call.Method, status.Code);
+            call.Request.Client.Connection.Activity.OnError();
             return reject(status);
         }
     }

@@ -143,6 +143,7 @@ internal sealed class RemotingSession(RocketMqContext node, RemotingClient clien
     {
         var code = (RequestCode)request.Code;
         node.Metrics.OnRequest(code, error.Code);
+        Connection.Activity.OnError();
         var response = request.IsOneWay ? null : request.Dialect.FailureOf(code, error);
         if (response?.Code == (int)error.Code)
             return response;

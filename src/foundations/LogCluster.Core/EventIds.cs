@@ -186,6 +186,7 @@ public static class EventIds
     public const int GatewayRefused = 6020;
     public const int GatewayCutOff = 6021;
     public const int ClientStranded = 6022;
+    public const int ClientThrottled = 6023;
     public const int RocketMqListening = 6030;
     public const int RocketMqPortShared = 6031;
     public const int RocketMqRequestDropped = 6032;

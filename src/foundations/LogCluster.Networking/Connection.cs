@@ -61,7 +61,7 @@ public sealed partial class Connection : IDisposable
         _logger = logger;
         _fail = fail;
         _watch = new FrameWatch(time);
-        Mute = new ConnectionMute(time);
+        (Mute, Activity) = (new(time), new(time));
         _completed = new OffsetMonitor(time);
         _lastActivity = time.GetTimestamp();
     }
@@ -108,6 +108,8 @@ public sealed partial class Connection : IDisposable
     public Task Closed => _closed.Task;
 
     public ConnectionMute Mute { get; }
+
+    public ConnectionActivity Activity { get; }
 
     /// <summary>The number of requests without a sent response.</summary>
     public long InFlight => Volatile.Read(ref _started) - _completed.Current;
@@ -320,6 +322,7 @@ public sealed partial class Connection : IDisposable
             {
                 using var frame = received;
                 Volatile.Write(ref _sessionFrames, _sessionFrames + 1);
+                Activity.OnReceived(frame.Length);
                 if (NeedsLogin && !protocol.PrecedesLogin(frame))
                     throw new InvalidFrameException("The client sent a frame before authenticating.");
                 await session.ReceiveAsync(frame.Memory);
@@ -338,6 +341,7 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             ReceiveWait?.Stop();
+            Activity.OnReceived(frame.Length);
             RecordActivity();
             if (MayUseReservation is not null && Guard is null)
                 EndTrial(frame);

@@ -35,6 +35,7 @@ public sealed partial class ConnectionServer(
     private readonly List<Task> _acceptLoops = [];
     private readonly Dictionary<Connection, Task> _connections = [];
     private readonly ConnectionSlots _places = new();
+    private readonly ActivitySampler _activity = new();
     private volatile ConnectionLimits _limits = limits;
     private ITimer? _sweep;
     private bool _stopping;
@@ -69,6 +70,23 @@ public sealed partial class ConnectionServer(
     {
         get => _limits;
         set => _limits = value;
+    }
+
+    /// <summary>Lists the open connections, and those that have closed within the last seconds.</summary>
+    public List<ConnectionReport> ListActivity()
+    {
+        lock (_lock)
+            return _activity.List(_connections.Keys);
+    }
+
+    /// <summary>Closes the connections from the given addresses, through no fault of their peers. Returns their number.</summary>
+    public int Dismiss(IReadOnlySet<string> remotes)
+    {
+        List<Connection> found;
+        lock (_lock)
+            found = [.. _connections.Keys.Where(connection => remotes.Contains($"{connection.Remote}"))];
+        found.ForEach(connection => connection.Dismiss());
+        return found.Count;
     }
 
     /// <summary>Closes all connections and rejects new connections with the given reason. Pass null to resume accepting.</summary>
@@ -253,6 +271,7 @@ public sealed partial class ConnectionServer(
         lock (_lock)
         {
             _connections.Remove(connection);
+            _activity.OnClosed(connection);
             _places.Remove(connection);
         }
     }
@@ -264,6 +283,7 @@ public sealed partial class ConnectionServer(
         var stuck = new List<(Connection Connection, TimeSpan Stalled)>();
         lock (_lock)
         {
+            _activity.OnSweep(_connections.Keys);
             foreach (var (connection, limit) in _places.OnTrial.Where(trial => trial.Connection.Idle > TrialMax).ToList())
                 EndTrial(connection, limit, isNode: false);
             foreach (var connection in _connections.Keys)

@@ -21,19 +21,28 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
 
     /// <summary>Evaluates how stopping a node would affect its partitions and the metadata quorum.</summary>
     /// <param name="partitions">The partitions with a replica on the node.</param>
+    /// <param name="stays">Whether another broker is in service, and not about to stop.</param>
     /// <param name="voters">All voters of the metadata quorum.</param>
-    public static StopSafety Of(NodeId node, IEnumerable<PartitionAtStop> partitions, IReadOnlyCollection<VoterAtStop> voters)
+    public static StopSafety Of(
+        NodeId node,
+        IEnumerable<PartitionLayout> partitions,
+        Func<NodeId, bool> stays,
+        IReadOnlyCollection<VoterAtStop> voters
+    )
     {
+        var outage = new Outage(other => other == node || !stays(other));
         var (endangered, only, full) = (new List<TopicPartition>(), new List<TopicPartition>(), new List<TopicPartition>());
         foreach (var partition in partitions)
         {
-            var otherCount = partition.ReplicaCount - 1;
-            if (partition.OthersInSync < Math.Min(partition.MinInSync, otherCount))
-                endangered.Add(partition.Id);
-            else if (otherCount == 0)
-                only.Add(partition.Id);
-            else if (otherCount < partition.MinInSync)
-                full.Add(partition.Id);
+            var (forecast, otherCount) = (outage.Predict(partition), partition.Replicas.Count - 1);
+            if (forecast.Impact == OutageImpact.None)
+                continue;
+            // Waiting helps only if another replica can still join the ISR.
+            var affected =
+                forecast.InSyncCount < otherCount ? endangered
+                : otherCount == 0 ? only
+                : full;
+            affected.Add(partition.Id);
         }
 
         var (reasons, interruptions) = (new List<string>(), new List<string>());
@@ -74,11 +83,6 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
 
     private static string Names(List<TopicPartition> partitions) => Excerpt.OfNames(partitions.ConvertAll(partition => $"{partition}"));
 }
-
-/// <summary>A partition with a replica on the node that wants to stop.</summary>
-/// <param name="OthersInSync">The in-sync replicas on other nodes that are in service.</param>
-/// <param name="MinInSync"><c>min.insync.replicas</c>, as configured.</param>
-public readonly record struct PartitionAtStop(TopicPartition Id, int ReplicaCount, int OthersInSync, int MinInSync);
 
 /// <summary>A voter of the metadata quorum.</summary>
 /// <param name="KeepsUp">Whether the voter was recently caught up with the metadata log and is not stopping.</param>

@@ -78,9 +78,11 @@ internal sealed class NodeStages(
         var metadata = CreateMetadataCache(identity, replicas);
         var hostRules = platform.Probe.ControllerHost;
         var quorum = Quorum = MetadataQuorum.Open(runtime, settings, Config, storage.Directories, metadata, duplicates, hostRules);
-        platform.Metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
+        platform.Metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories, new(() => replicas.Live.Current));
 
         var services = Services = CreateServices(storage, replicas, quorum, metadata);
+        if (platform.Metrics is { } metrics)
+            services.Clients.Observe(metrics.Meter);
         modules.Install(replicas.Environment, services, replicas.Parts, platform.OpenStore);
         var apis = new KafkaApis(runtime, settings, Config, services.ClusterId, replicas, quorum, services);
 

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
@@ -23,6 +24,19 @@ internal static class RpcHandlers
     {
         var table = services.BrokerCalls;
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
+        table.Add(RpcCalls.ListClients, (_, context) =>
+            Task.FromResult<RpcResult<ClientConnectionList>>(services.Clients.List(context.Sender.Caller, context.Access))
+        );
+        table.Add(RpcCalls.CloseConnections, (request, context) =>
+        {
+            var count = services.Listeners.Dismiss(request.Addresses.ToHashSet(StringComparer.Ordinal));
+            services.Authorizer.Audit.Changed(
+                context.Sender.Caller,
+                context.Sender.Request,
+                $"closed the connections of {Excerpt.OfNames(request.Addresses)}"
+            );
+            return Task.FromResult<RpcResult<CloseConnectionsResponse>>(new CloseConnectionsResponse { ClosedCount = count });
+        });
         table.Add(RpcCalls.DescribeClock, _ => clock.Describe());
         table.Add(RpcCalls.AcceptClock, async (request, context) =>
         {

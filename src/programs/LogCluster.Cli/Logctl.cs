@@ -149,6 +149,8 @@ internal static class CommandTree
                     ConfigCommand.Create(common),
                     PartitionsCommand.Create(common),
                     RebalanceCommand.Create(common),
+                    RehearseCommand.Create(common),
+                    ClientsCommand.Create(common),
                     QuorumCommand.Create(common),
                 ]
             ),

@@ -45,6 +45,11 @@ public static class ChecklistText
                 $"a rack outage would cost several replicas of a partition of {named}",
                 "Spread the replicas over the racks: logctl rebalance --execute"
             ),
+            ChecklistItem.Outages => (
+                "no single node or rack outage stops a partition or the quorum",
+                $"a partition or the quorum would stop without {named}",
+                "For details, run: logctl rehearse"
+            ),
             ChecklistItem.Defaults => (
                 "the default replication factor is at least 3",
                 $"the replication defaults are too low: {named}",

@@ -77,6 +77,11 @@ public static class WarningText
                 "Pending RocketMQ delays, retries and half messages are deleted too. See: logctl exchanges pending "
                     + SafeText.Arguments(w.Exchange),
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records. {AmountOf(w)}",
+            PlanWarning.OutageRisk w =>
+                $"Afterwards, the outage of {w.Outage} would stop {Excerpt.OfNames([.. w.Partitions.Select(id => $"{id}")])}.",
+            PlanWarning.ClientsDisconnected w =>
+                $"This closes {Plural.Of(w.ConnectionCount, "connection")}. Unacknowledged messages are delivered again. "
+                    + "Most clients reconnect, so set a quota to limit a client permanently.",
             PlanWarning.RetentionResumed =>
                 "Records beyond the retention limits, and messages whose TTL has expired, are deleted immediately. "
                     + "Let the consumers catch up first.",

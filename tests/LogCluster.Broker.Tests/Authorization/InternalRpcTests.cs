@@ -149,6 +149,7 @@ public sealed class InternalRpcTests
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
             { Response: CallerVisibility visible } => visible is { Cluster: false, Topics: false, Groups: false },
             { Response: PeekQueueResponse peek } => peek is { UsesFetch: true, Batches.IsEmpty: true },
+            { Response: ClientConnectionList clients } => clients.IsOwn && clients.Connections.DistinctBy(one => one.User).Count() == 1,
             { Response: PermissionsResponse own } => own.Operations is [],
             { Response: LinkFrameResponse frame } => !frame.IsAccepted,
             _ => false,

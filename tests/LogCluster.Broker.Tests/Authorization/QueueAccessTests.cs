@@ -171,6 +171,7 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, RocketMqReque
         [
             RpcId.DescribeExchange,
             RpcId.DescribeRecordLocks,
+            RpcId.ListClients,
             RpcId.CallRegistry,
             RpcId.DeleteFromRegistry,
             RpcId.DescribeVisibility,

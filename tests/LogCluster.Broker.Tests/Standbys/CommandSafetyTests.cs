@@ -218,7 +218,7 @@ public sealed class CommandSafetyTests
             Assert.Equal("zstd", west.Image.ConfigsOf(ConfigResource.Topic(Name))["compression.type"]);
             await west.AlterAsync(ConfigResource.Topic(Name), ("segment.ms", "80000"));
 
-            await east.SyncAsync();
+            await east.FollowAsync(west);
             await east.PromoteAsync(StandbyCommand.Switchover);
             var settings = east.Image.ConfigsOf(ConfigResource.Topic(Name));
             Assert.DoesNotContain("compression.type", settings.Keys);

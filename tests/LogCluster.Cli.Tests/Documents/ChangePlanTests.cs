@@ -50,6 +50,7 @@ public sealed partial class ChangePlanTests
         ["delete /api/exchanges/{name}/pending"] = "/api/exchanges/{name}/cancellation",
         ["post /api/queues"] = "/api/queues/preview",
         ["delete /api/queue"] = "/api/queue/deletion",
+        ["delete /api/clients"] = "/api/clients/closing",
         ["delete /api/connections"] = "/api/connections/closing",
         ["post /api/schema"] = "/api/schema/preview",
         ["delete /api/transactions"] = "/api/transactions/abort",

@@ -54,9 +54,11 @@ public sealed partial class AlertTests
         {
             var consuming = ConsumeAsync(consumer, stop.Token);
             await prometheus.UntilDataAsync(await DashboardQueriesAsync());
-            // Other programs may fill the disk of the machine.
+            // Other programs may fill the disk of the machine, and one topic has a single replica.
             Assert.Empty(
-                await prometheus.QueryAsync("ALERTS{alertstate=\"firing\",alertname!=\"LogClusterDiskFullSoon\",severity!=\"info\"}")
+                await prometheus.QueryAsync(
+                    "ALERTS{alertstate=\"firing\",alertname!~\"LogCluster(DiskFullSoon|OutageRisk)\",severity!=\"info\"}"
+                )
             );
             await stop.CancelAsync();
             await consuming;

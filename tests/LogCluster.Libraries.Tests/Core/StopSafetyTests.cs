@@ -26,7 +26,7 @@ public sealed class StopSafetyTests
         bool isInterrupted
     )
     {
-        var safety = StopSafety.Of(Self, [new PartitionAtStop(new TopicPartition("orders", 0), replicas, othersInSync, minInSync)], []);
+        var safety = StopSafety.Of(Self, [PartitionOf(0, replicas, othersInSync, minInSync)], _ => true, []);
         Assert.Equal((isSafe, isInterrupted), (safety.IsSafe, safety.Interruptions.Count == 1));
     }
 
@@ -43,6 +43,7 @@ public sealed class StopSafetyTests
         var safety = StopSafety.Of(
             Self,
             [],
+            _ => true,
             [.. Enumerable.Range(1, count).Select(id => new VoterAtStop(new NodeId(id), id <= count - silent))]
         );
         Assert.Equal((isSafe, isInterrupted), (safety.IsSafe, safety.Interruptions.Count == 1));
@@ -50,20 +51,26 @@ public sealed class StopSafetyTests
 
     [Fact]
     public void A_node_that_does_not_vote_may_stop_whatever_the_controllers_do() =>
-        Assert.True(StopSafety.Of(Self, [], [new VoterAtStop(new NodeId(2), true), new VoterAtStop(new NodeId(3), false)]).IsSafe);
+        Assert.True(
+            StopSafety.Of(Self, [], _ => true, [new VoterAtStop(new NodeId(2), true), new VoterAtStop(new NodeId(3), false)]).IsSafe
+        );
 
     [Fact]
     public void Thousands_of_partitions_are_one_sentence()
     {
         var reason = Assert.Single(
-            StopSafety
-                .Of(Self, Enumerable.Range(0, 5000).Select(i => new PartitionAtStop(new TopicPartition("orders", i), 3, 1, 2)), [])
-                .Reasons
+            StopSafety.Of(Self, Enumerable.Range(0, 5000).Select(i => PartitionOf(i, 3, 1, 2)), _ => true, []).Reasons
         );
         Assert.Equal(
             "Without node 1, 5000 partitions would have too few in-sync replicas: "
                 + "orders-0, orders-1, orders-2, orders-3, orders-4, orders-5, orders-6, orders-7 and 4992 more.",
             reason
         );
+    }
+
+    private static PartitionLayout PartitionOf(int index, int replicaCount, int othersInSync, int minInSync)
+    {
+        List<NodeId> replicas = [.. Enumerable.Range(Self.Value, replicaCount).Select(id => new NodeId(id))];
+        return new(new("orders", index), Self, replicas, replicas[..(othersInSync + 1)], minInSync);
     }
 }

@@ -19,6 +19,8 @@ public sealed class ReferencePageTests
     [
         ("", ["gateway.connections", "gateway.upstream.connections", "gateway.rejected.batches", "gateway.disconnects"]),
         ("", ["produce.forwarded"]),
+        ("client, user", ["clients.top.throughput", "clients.top.requests"]),
+        ("outage", ["partitions.at_risk"]),
         ("broker", ["gateway.forwarded.requests", "gateway.failed.requests"]),
         (
             "",

@@ -205,6 +205,7 @@ public sealed class ShareRound : IOffsetWaiter
         outcome.Records = records.Value;
         outcome.Acquired = outcome.Taken.Ranges;
         _node.OnConsumed(_client, outcome.Records.Length);
+        _client.Connection.Activity.OnTopic(queue.Source.TopicPartition.Topic, outcome.Records.Length);
         _node.Metrics?.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
     }
 

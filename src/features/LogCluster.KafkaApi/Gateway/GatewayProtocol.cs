@@ -61,8 +61,12 @@ public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
             return new(default, new(ForwardedConnection.Greet(node, connection, header, client)));
         }
 
-        if (versions is { Request.ClientSoftwareName.Length: > 0 })
+        if (versions is { Request: { ClientSoftwareName.Length: > 0 } named })
+        {
             connection.ProtocolState ??= NamedSoftware;
+            connection.Activity.Software = $"{named.ClientSoftwareName} {named.ClientSoftwareVersion}";
+        }
+
         return connection.ProtocolState switch
         {
             GatewayClient gateway => gateway.Start(frame, versions?.Request, usage),

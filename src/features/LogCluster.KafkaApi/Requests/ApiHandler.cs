@@ -156,6 +156,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     private Admission Admit(TRequest request, RequestContext context)
     {
         var admission = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
+        if (!admission.IsAllowed)
+            context.Connection.Activity.OnError();
         // Clients treat a denial as final, but retry after a closed connection.
         if (!admission.IsAllowed && !context.Table.Authorizer.IsReady)
             throw new InvalidFrameException(

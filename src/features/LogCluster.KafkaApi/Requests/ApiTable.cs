@@ -100,6 +100,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
             return RejectVersion(context);
         var size = frame.Memory.Length;
         context.Usage = usage;
+        connection.Activity.ClientId ??= header.ClientId ?? "";
         Stranded?.OnRequest(context);
         var response = handler.RunAsync(context, ref reader).Preserve();
         if (metrics is not null)

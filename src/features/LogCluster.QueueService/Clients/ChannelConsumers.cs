@@ -472,6 +472,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             _passedOver.Remove(feed);
             _needCredit.Add(consumer);
             bytes += message.Content.Length;
+            if (!consumer.Queue.IsInMemory)
+                session.Connection.Activity.OnTopic(consumer.Queue.Record.Topic, message.Content.Length);
         }
 
         if (keptCount < _arrivals.Count)

@@ -91,6 +91,8 @@ internal sealed class ChannelPublisher
             request.Message.Release();
         }
 
+        if (routed.Queues is [{ IsInMemory: false } first, ..])
+            _session.Connection.Activity.OnTopic(first.Record.Topic, routed.Message.Bytes.Length);
         Node.Services.Quotas.ChargeProduced(
             _session.Client,
             (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count + (routed.Replies?.Count ?? 0))
@@ -171,6 +173,7 @@ internal sealed class ChannelPublisher
             if (isRefused)
             {
                 _refusedCount += count;
+                _session.Connection.Activity.OnError(count);
                 Node.Metrics?.Refused.Add(count);
             }
 

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
@@ -92,6 +93,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     {
         var opened = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Node.Metrics?.Connections.Add(1);
+        Parameters.Describe(Session.Connection.Activity);
         Session.QueueFrontend.Connections.Add(Session.Id, this);
         Session.Strand.Post(() => _ = GuardAsync(OpenAsync, then: opened.SetResult));
         return opened.Task;
@@ -418,4 +420,13 @@ public sealed record ConnectionParameters(string Protocol, int FrameBytesMax)
 
     /// <summary>The silence that causes an error; 0 for no limit, and null to drop the socket after two heartbeat intervals.</summary>
     public int? IdleTimeoutMs { get; init; }
+
+    /// <summary>Names the client and its software in the node's client list.</summary>
+    internal void Describe(ConnectionActivity activity)
+    {
+        activity.Name = TextOf("connection_name") ?? TextOf("container_id");
+        activity.Software = TextOf("product") is { } product ? $"{product} {TextOf("version")}".TrimEnd() : null;
+
+        string? TextOf(string property) => ClientProperties.Find(property)?.Text;
+    }
 }

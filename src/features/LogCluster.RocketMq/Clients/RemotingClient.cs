@@ -50,8 +50,11 @@ internal sealed class RemotingClient(RocketMqContext node, Connection connection
     public bool Allows(AclOperation operation, string topic) =>
         new Access(node.Services.Authorizer, connection.Caller, "RocketMQ push").Allows(operation, Resource.Topic(topic));
 
-    public void OnRequest(Command request) =>
+    public void OnRequest(Command request)
+    {
         (_dialect, ActiveMs, HasSentRequest) = ((request.IsBinary, request.Language, request.Version), node.MonotonicMs, true);
+        connection.Activity.Software ??= $"remoting-{request.Language} {request.Version}";
+    }
 
     public RocketMqGroup.Client Describe(string clientId) =>
         new()

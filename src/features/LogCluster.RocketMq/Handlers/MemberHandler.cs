@@ -26,7 +26,7 @@ internal sealed class MemberHandler(TopicDirectory topics, LocalGroups groups, G
     public async Task<Command> HeartbeatAsync(Request request)
     {
         var heartbeat = request.Command.ReadJson(json => Heartbeat.Read(json, request.Client.Describe));
-        request.Client.Id = heartbeat.ClientId;
+        request.Client.Connection.Activity.Name = request.Client.Id = heartbeat.ClientId;
         heartbeat.ProducerGroups.ForEach(request.Client.AddProducerGroup);
         var errors = await heartbeat.Consumers.Select(consumer => TryJoinAsync(request, consumer.Group, consumer.Client)).InOrderAsync();
         return heartbeat.Errors.Concat(errors).FirstOrDefault(error => error is not null) is { } first ? throw first : Command.Success();

@@ -80,6 +80,7 @@ internal sealed class MessageStore(RocketMqContext node, TopicDirectory topics, 
 
     private async Task<long> WriteAsync(Request request, Sender? sender, TopicImage topic, int partition, List<OutgoingRecord> records)
     {
+        request.Client.Connection.Activity.OnTopic(topic.Name, records.Sum(record => record.SizeBytesMax));
         var (error, offset) = await _writers.WriteAsync(sender, topic, partition, records, request.RetryMs);
         return error == ErrorCode.None ? offset : throw RemotingException.Of(error, $"store the message in {topic.Name}-{partition}");
     }

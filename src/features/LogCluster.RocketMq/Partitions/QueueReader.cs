@@ -71,6 +71,8 @@ internal sealed class QueueReader(RocketMqContext node)
         if (pulled.ErrorCode is not (ErrorCode.None or ErrorCode.OffsetOutOfRange))
             throw RemotingException.Of(pulled.ErrorCode, $"read {queue}");
         node.Services.Quotas.ChargePushed(request.QuotaClient, pulled.ScannedBytes);
+        if (pulled.Count > 0)
+            request.Client.Connection.Activity.OnTopic(queue.Topic, pulled.Messages.Length);
         return pulled;
     }
 

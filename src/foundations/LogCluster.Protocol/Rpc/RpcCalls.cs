@@ -79,6 +79,12 @@ public static class RpcCalls
     public static RpcCall<AccessKeyChange, EmptyMessage> StoreAccessKey { get; } =
         new(RpcId.StoreAccessKey, ClusterAction, SmallBytes, 30, Idempotent);
 
+    // From a tool to each broker.
+    public static RpcCall<EmptyMessage, ClientConnectionList> ListClients { get; } =
+        new(RpcId.ListClients, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<CloseConnectionsRequest, CloseConnectionsResponse> CloseConnections { get; } =
+        new(RpcId.CloseConnections, AlterCluster, BulkBytes, AdminTimeoutSeconds, Idempotent);
+
     // From a tool to the leader of a queue.
     public static RpcCall<PeekQueueRequest, PeekQueueResponse> PeekQueue { get; } =
         new(RpcId.PeekQueue, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);

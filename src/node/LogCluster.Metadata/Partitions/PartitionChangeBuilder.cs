@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Partitions;
 
@@ -145,10 +146,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             return (NodeId.None, false);
         if (Election == Election.Preferred && IsComplete(Replicas[0]))
             return (Replicas[0], false);
-        if (IsComplete(old.Leader))
-            return (old.Leader, false);
-        // A broker that this controller has not heard from may be dead, so others come first.
-        if (Replicas.Where(IsComplete).OrderBy(cluster.Unheard.Contains).FirstOrDefault(NodeId.None) is var clean && clean != NodeId.None)
+        if (Outage.ElectCleanly(old.Leader, Replicas, IsComplete, cluster.Unheard.Contains) is var clean && clean != NodeId.None)
             return (clean, false);
         if (WaitsForLogs)
             return (NodeId.None, false);

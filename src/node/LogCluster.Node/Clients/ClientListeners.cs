@@ -26,6 +26,12 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
     public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol protocol, string clientId) =>
         _server!.Listen(name, address, new GuardedSessions(protocol, clientId, gate, quotas));
 
+    /// <inheritdoc cref="ConnectionServer.ListActivity"/>
+    public List<ConnectionReport> ListActivity() => _server?.ListActivity() ?? [];
+
+    /// <inheritdoc cref="ConnectionServer.Dismiss"/>
+    public int Dismiss(IReadOnlySet<string> remotes) => _server?.Dismiss(remotes) ?? 0;
+
     /// <inheritdoc cref="ConnectionServer.Suspend"/>
     public void Suspend(string? reason) => _server?.Suspend(reason);
 
@@ -52,8 +58,11 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
 
         public bool PrecedesLogin(PooledBuffer frame) => protocol.PrecedesLogin(frame);
 
-        public IFrameSession Open(Connection connection) =>
-            new GuardedSession(protocol.Open(connection), connection, clientId, gate, quotas);
+        public IFrameSession Open(Connection connection)
+        {
+            (connection.Activity.Protocol, connection.Activity.ClientId) = (clientId, clientId);
+            return new GuardedSession(protocol.Open(connection), connection, clientId, gate, quotas);
+        }
     }
 
     private sealed class GuardedSession(

@@ -103,7 +103,8 @@ public sealed class StopCheck(
             .Concat(voters.Where(voter => voter.KeepsUp).Select(voter => voter.Id));
         var safety = StopSafety.Of(
             self,
-            image.Topics.Values.SelectMany(topic => PartitionsOf(topic, image, Stays)),
+            PartitionLayouts.Of(image, live.Current).Where(partition => partition.Replicas.Contains(self)),
+            node => Stays(node) && image.Brokers.GetValueOrDefault(node) is { IsActive: true },
             voters.ConvertAll(voter => voter with { KeepsUp = voter.KeepsUp && Stays(voter.Id) })
         );
         return safety with
@@ -114,20 +115,5 @@ public sealed class StopCheck(
                     : [.. safety.Reasons, $"Nodes that stop first: {string.Join(", ", first)}."],
             IsClusterStopping = running.All(node => node == self || announced.Contains(node)),
         };
-    }
-
-    private IEnumerable<PartitionAtStop> PartitionsOf(TopicImage topic, MetadataImage image, Func<NodeId, bool> stays)
-    {
-        var minInSync = new MinInSync(image, live.Current, topic.Name);
-        return topic
-            .Partitions.Where(partition => partition.Value.Replicas.Contains(self))
-            .Select(partition => new PartitionAtStop(
-                new TopicPartition(topic.Name, partition.Key),
-                partition.Value.Replicas.Length,
-                partition.Value.InSyncReplicas.Count(replica =>
-                    replica != self && stays(replica) && image.Brokers.GetValueOrDefault(replica) is { IsActive: true }
-                ),
-                minInSync.Of(partition.Value)
-            ));
     }
 }

@@ -55,7 +55,10 @@ public sealed class NodeServices
         TransactionTopic = TopicOf(SystemTopic.Transactions, runtime.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
 
         Partitions = new(settings.Self, node.Partitions, metadata);
-        Quotas = new(metadata, node.Live, authorizer, runtime.Time, quotaMetrics);
+        Quotas = new(metadata, node.Live, authorizer, runtime.Time, quotaMetrics)
+        {
+            Log = new(runtime.Logging.Of(LogArea.Network), runtime.Time),
+        };
         Traffic = new(runtime.Time);
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, recordMetrics, runtime.Budgets.Waiting, runtime.Time)
         {
@@ -75,6 +78,7 @@ public sealed class NodeServices
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
         node.Replication.UseGate(Gate);
         Listeners = new(runtime, Gate, Quotas);
+        Clients = new(Listeners, authorizer);
         Fetch = new(context, new(node.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes, node.Live);
         Deletion = new(context);
     }
@@ -126,6 +130,8 @@ public sealed class NodeServices
     public ClientQuotas Quotas { get; }
 
     public TrafficHistory Traffic { get; }
+
+    public ClientDirectory Clients { get; }
 
     public ProduceService Produce { get; }
 

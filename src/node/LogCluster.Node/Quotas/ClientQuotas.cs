@@ -51,6 +51,9 @@ public sealed class ClientQuotas : IConnectionRates
         _connections = new(samples, SampleMs);
     }
 
+    /// <summary>Names the throttled clients; null to log none.</summary>
+    public ThrottleLog? Log { get; init; }
+
     private QuotaImage Image => _metadata.Current.Quotas;
 
     internal bool IsEmpty => Image.IsEmpty;
@@ -92,7 +95,7 @@ public sealed class ClientQuotas : IConnectionRates
     {
         var pauseMs = FetchQuotaOf(client) is { } quota ? Charge(quota, client.Entity, bytes) : 0;
         if (pauseMs >= 1)
-            _metrics?.Throttled(QuotaKeys.Consume, pauseMs);
+            OnThrottled(client, QuotaKeys.Consume, pauseMs);
         return int.CreateSaturating(pauseMs);
     }
 
@@ -177,7 +180,14 @@ public sealed class ClientQuotas : IConnectionRates
             return;
         pauseMs = Math.Min(pauseMs, int.MaxValue);
         client.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
+        OnThrottled(client, key, pauseMs);
+    }
+
+    private void OnThrottled(in Client client, string key, double pauseMs)
+    {
         _metrics?.Throttled(key, pauseMs);
+        client.Connection.Activity.OnThrottled(int.CreateSaturating(pauseMs));
+        Log?.Report(client, key);
     }
 
     /// <summary>Records a client's quota usage, and returns its throttle time in milliseconds.</summary>

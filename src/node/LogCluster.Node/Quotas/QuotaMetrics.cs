@@ -4,7 +4,7 @@ using LogCluster.Core.Security;
 namespace LogCluster.Node.Quotas;
 
 /// <summary>
-/// Metrics for the frequency and duration of quota throttling. They have no client label, because clients choose their own ids.
+/// Metrics for the frequency and duration of quota throttling. They have no client label; see <see cref="ThrottleLog"/>.
 /// Thread-safe.
 /// </summary>
 public sealed class QuotaMetrics

@@ -116,6 +116,18 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         node.Metrics?.FetchesWaiting(-1);
     }
 
+    private void OnConsumed(in Client client, FetchRound round)
+    {
+        node.OnConsumed(client, round.TotalBytes);
+        foreach (var (_, partition, read) in round.Reads)
+        {
+            if (read.Error != ErrorCode.None)
+                client.Connection.Activity.OnError();
+            else if (read.LengthBytes > 0 && partition is not null)
+                client.Connection.Activity.OnTopic(partition.TopicPartition.Topic, read.LengthBytes);
+        }
+    }
+
     private FetchRound Complete(FetchRound round, FetchReader reader, in Client client, in FetchOptions options)
     {
         if (node.Metrics is { } metrics)
@@ -128,7 +140,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         if (reader.IsReplica)
             node.Quotas.ChargeFetched(client, round.TotalBytes);
         else
-            node.OnConsumed(client, round.TotalBytes);
+            OnConsumed(client, round);
         if (options.HasSession)
             reader.RestCaughtUpTargets(round);
         return round;

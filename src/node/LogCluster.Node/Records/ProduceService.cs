@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
+using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
@@ -59,7 +60,7 @@ public sealed class ProduceService(
         }
 
         node.Quotas.ChargeProduced(client, call.SizeBytes);
-        call.IsOfClient = !isNode;
+        (call.IsOfClient, call.Activity) = (!isNode, client.Connection.Activity);
         if (!isNode)
             return AppendPaidAsync(client.Sender, call);
         Authorize(client.Sender, call);
@@ -100,6 +101,7 @@ public sealed class ProduceService(
                 if (error == ErrorCode.None)
                     continue;
                 batch.Result = batch.Result with { Error = ErrorAfterAppend(error), BaseOffset = -1 };
+                call.Activity?.OnError();
                 node.Metrics?.Produced(partition.TopicPartition.Topic, 0, batch.Result.Error);
             }
 
@@ -233,11 +235,13 @@ public sealed class ProduceService(
         node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
         if (result.Error != ErrorCode.None)
         {
+            call.Activity?.OnError();
             if (call is { IsOfClient: true, Sender: { } sender } && partition is not null)
                 invalid.Report(partition, sender, result);
             return true;
         }
 
+        call.Activity?.OnTopic(partition!.TopicPartition.Topic, batch.Records.Length);
         node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length, call.StartedAt);
         if (call.IsOfClient)
             partitioners.Sample(partition!, batch.Records.Memory.Span, call.Sender?.ClientId ?? "");
@@ -387,6 +391,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     /// Whether the producer belongs to a client. Node producers, which write for AMQP and background work, are exempt from producer limits.
     /// </summary>
     internal bool IsOfClient { get; set; }
+
+    /// <summary>The activity of the connection that sent the batches; null for writes of the node.</summary>
+    internal ConnectionActivity? Activity { get; set; }
 
     internal long StartedAt { get; set; }
 

@@ -3,6 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Moves;
 using LogCluster.Admin.Moves.Planning;
 using LogCluster.Admin.Nodes;
+using LogCluster.Admin.Outages;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
@@ -24,6 +25,9 @@ public sealed record ClusterFacts(
     /// <summary>The partitions with more replicas in one rack than necessary.</summary>
     public IReadOnlyList<TopicPartition> Concentrated { get; init; } = [];
 
+    /// <summary>The outages of one node or rack that would stop a partition or the controller quorum.</summary>
+    public IReadOnlyList<string> HarmfulOutages { get; init; } = [];
+
     /// <summary>
     /// Collects the facts from a cluster. Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws
     /// <see cref="AdminException"/>.
@@ -43,6 +47,7 @@ public sealed record ClusterFacts(
         var health = await HealthReport.RunAsync(admin, diskPercentMax: 100, cancellation);
         var hasRacks = brokers.Exists(broker => broker.HasRack);
         var concentrated = hasRacks ? RackSpread.FindConcentrated((await LayoutReader.ReadAsync(admin)).Layout) : [];
+        var outages = await ClusterState.TryReadAsync(admin) is { } state ? new Rehearsal(state).TryEach() : null;
         return new(
             [.. health.Where(check => !check.IsHealthy).Select(check => check.Area)],
             (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters.Count ?? 0,
@@ -53,6 +58,7 @@ public sealed record ClusterFacts(
         {
             Backup = await admin.Backups.TryDescribeAsync(),
             Concentrated = concentrated,
+            HarmfulOutages = outages?.FindAll(outage => !outage.IsSafe).ConvertAll(outage => $"{outage.Scenario}") ?? ["any node"],
         };
     }
 

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Outages;
 
 namespace LogCluster.Admin.Health;
 
@@ -8,50 +9,19 @@ namespace LogCluster.Admin.Health;
 /// </summary>
 internal static class StopCheck
 {
-    /// <summary>The maximum lag of a voter that counts as caught up. Controllers fetch the metadata log at least twice a second.</summary>
-    private const long LagMsMax = 3_000;
-
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, NodeId node)
     {
-        var quorum = await admin.Cluster.Quorum.TryDescribeAsync();
-        if (quorum is null && admin.Cluster.Gaps.HasNoController)
+        if (await ClusterState.TryReadAsync(admin) is not { } state)
             return (null, [new Finding.NoTakeover()]);
-        var voters = VotersOf(quorum);
-        var brokers = await admin.Nodes.DescribeBrokersAsync();
-        if (!brokers.Any(broker => broker.Info.Id == node) && !voters.Any(voter => voter.Id == node))
+        if (!state.Brokers.Any(broker => broker.Id == node.Value) && !state.Voters.Any(voter => voter.Id == node))
             throw new AdminException($"Node {node} is not part of the cluster.");
-        var inService = brokers
-            .Where(broker => !broker.IsFenced && broker.Responds && broker.Info.Id != node)
-            .Select(broker => broker.Info.Id.Value)
-            .ToHashSet();
-        var topics = (await admin.Cluster.DescribeAsync(null, withHidden: true))
-            .Topics.Values.Where(topic => topic.Partitions.Any(partition => partition.Replicas.Contains(node.Value)))
-            .ToList();
-        var minima = await admin.Configs.MinInSyncAsync(topics.Select(topic => topic.Name));
+        var inService = state.Brokers.Where(broker => broker.IsInService).Select(broker => new NodeId(broker.Id)).ToHashSet();
         var safety = StopSafety.Of(
             node,
-            topics
-                .SelectMany(topic => topic.Places)
-                .Where(place => place.Info.Replicas.Contains(node.Value))
-                .Select(place => new PartitionAtStop(
-                    place.Id,
-                    place.Info.Replicas.Count,
-                    place.Info.InSync.Count(inService.Contains),
-                    minima.GetValueOrDefault(place.Id.Topic, 1)
-                )),
-            voters
+            state.Partitions.Where(partition => partition.Replicas.Contains(node)),
+            inService.Contains,
+            state.Voters
         );
         return (new Finding.MayStop(safety), [.. safety.Reasons.Select(reason => new Finding.MustNotStop(reason))]);
-    }
-
-    private static List<VoterAtStop> VotersOf(QuorumInfo? quorum)
-    {
-        var voters = quorum?.Partition.CurrentVoters ?? [];
-        // The clock of the leader, which has its own log.
-        var wallClockMs = voters.Select(voter => voter.LastCaughtUpTimestamp).DefaultIfEmpty().Max();
-        return voters.ConvertAll(voter => new VoterAtStop(
-            new NodeId(voter.ReplicaId),
-            wallClockMs - voter.LastCaughtUpTimestamp <= LagMsMax
-        ));
     }
 }

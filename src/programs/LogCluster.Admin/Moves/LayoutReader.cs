@@ -19,13 +19,7 @@ public static class LayoutReader
         admin.Cluster.Gaps.Take();
         return (
             new ClusterLayout(
-                [
-                    .. brokers.Select(broker => new BrokerPlace(
-                        broker.Info.Id.Value,
-                        broker.Info.Rack ?? "",
-                        !broker.IsFenced && broker.Responds
-                    )),
-                ],
+                [.. brokers.Select(BrokerPlace.Of)],
                 [
                     .. places.Select(place => new PartitionReplicas(
                         place.Id,

@@ -33,6 +33,7 @@ public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPa
             warnings.Add(new PlanWarning.ReplicasCopied(moves.Sum(move => move.Bytes)));
         if (moves.Exists(move => move.Target.Count < move.Partition.Replicas.Count))
             warnings.Add(new PlanWarning.FewerReplicas(brokers.Count));
+        warnings.AddRange(await MoveRisks.PlanWarningsAsync(admin, layout, moves));
         return new(WaitsForBrokers ? moves : moves.RequireTargetsInService(layout), warnings);
     }
 

@@ -11,6 +11,16 @@ public abstract record PlanWarning
     /// <summary>Whether a change of settings deletes data immediately, or may do so. Such a change requires a confirmation.</summary>
     public bool DeletesData => this is SettingDeletes { Count: not 0 } or PolicyRemoves;
 
+    /// <summary>The number of queued messages that the change removes, as far as it is known.</summary>
+    public long RemovedCount =>
+        this switch
+        {
+            MessagesPurged purge => purge.Count,
+            QueueDeleted deletion => deletion.MessageCount ?? 0,
+            PolicyRemoves policy => policy.CountMax ?? 0,
+            _ => 0,
+        };
+
     /// <summary>The group has active members, so applying the plan fails. This is the only warning that blocks a plan.</summary>
     public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
 
@@ -100,6 +110,12 @@ public abstract record PlanWarning
         public const string SizeKey = "retention.bytes";
         public const string TtlKey = "share.record.ttl.ms";
     }
+
+    /// <summary>After a reassignment, an outage would stop partitions that it does not stop now.</summary>
+    public sealed record OutageRisk(string Outage, IReadOnlyList<TopicPartition> Partitions) : PlanWarning;
+
+    /// <summary>Clients lose their connections, and usually reconnect.</summary>
+    public sealed record ClientsDisconnected(int ConnectionCount) : PlanWarning;
 
     public sealed record RetentionResumed : PlanWarning;
 

@@ -38,11 +38,16 @@ internal sealed class ClusterMetrics
         CountChanges("leave", 0);
     }
 
-    public void Observe(MetadataCache metadata, RaftDriver raft, LogDirectorySet directories)
+    public void Observe(MetadataCache metadata, RaftDriver raft, LogDirectorySet directories, OutageMetrics outages)
     {
         Gauge("logcluster.brokers", "Registered brokers by state.", () => States(metadata.Current));
         Gauge("logcluster.partitions.offline", "Partitions without a leader.", () =>
             [new(metadata.Current.Topics.Values.Sum(topic => topic.Partitions.Values.Count(partition => partition.Leader == NodeId.None)))]
+        );
+        Gauge(
+            "logcluster.partitions.at_risk",
+            "Partitions that the outage of one broker or rack would stop. The active controller reports it for three or more.",
+            () => raft.IsLeader ? outages.Measure(metadata.Current) : []
         );
         Gauge("logcluster.controller.active", "1 on the active controller.", () => [new(raft.IsLeader ? 1 : 0)]);
         Gauge("logcluster.quorum.epoch", "The epoch of the metadata quorum; it grows with each election.", () =>

@@ -30,27 +30,37 @@ internal static class AmqpApi
         session.CallAsync(async admin =>
         {
             var change = await new AmqpResources(admin.Cluster, Find(kind)).PlanEditAsync(body.Values, body.Former);
-            return Preview.Of(change.Warnings) with { Changes = change.Changes.Count > 0 ? [.. change.Changes] : null };
+            return Preview.Of(change.Warnings) with
+            {
+                Changes = change.Changes.Count > 0 ? [.. change.Changes] : null,
+                Removal = Removal.Of(change.Warnings),
+            };
         });
 
-    private static Task<Outcome> SetAsync(Session session, string kind, AmqpEdit body) =>
+    private static Task<Outcome> SetAsync(Session session, string kind, long? count, AmqpEdit body) =>
         session.ChangeAsync(async admin =>
         {
             var resources = new AmqpResources(admin.Cluster, Find(kind));
-            await resources.ApplyAsync(await resources.PlanEditAsync(body.Values, body.Former));
+            var change = await resources.PlanEditAsync(body.Values, body.Former);
+            Removal.Of(change.Warnings).RequireConfirmed(count);
+            await resources.ApplyAsync(change);
             return $"Saved the {Find(kind).Singular}.";
         });
 
     private static Task<Preview> PlanDeletionAsync(Session session, string kind, AmqpEdit body) =>
         session.CallAsync(async admin =>
-            Preview.Of((await new AmqpResources(admin.Cluster, Find(kind)).PlanDeletionAsync(body.Values)).Warnings)
-        );
+        {
+            var warnings = (await new AmqpResources(admin.Cluster, Find(kind)).PlanDeletionAsync(body.Values)).Warnings;
+            return Preview.Of(warnings) with { Removal = Removal.Of(warnings) };
+        });
 
-    private static Task<Outcome> DeleteAsync(Session session, string kind, AmqpEdit body) =>
+    private static Task<Outcome> DeleteAsync(Session session, string kind, long? count, AmqpEdit body) =>
         session.ChangeAsync(async admin =>
         {
             var resources = new AmqpResources(admin.Cluster, Find(kind));
-            await resources.DeleteAsync((await resources.PlanDeletionAsync(body.Values)).Resource);
+            var deletion = await resources.PlanDeletionAsync(body.Values);
+            Removal.Of(deletion.Warnings).RequireConfirmed(count);
+            await resources.DeleteAsync(deletion.Resource);
             return $"Deleted the {Find(kind).Singular}.";
         });
 }

@@ -21,6 +21,8 @@ internal static class ConsoleApi
         RestoreApi.Map(api);
         StandbyApi.Map(api);
         BrokerApi.Map(api);
+        OutageApi.Map(api);
+        ClientApi.Map(api);
         PartitionApi.Map(api);
         TopicListApi.Map(api);
         TopicApi.Map(api);
@@ -97,6 +99,10 @@ internal enum Exemption
 [JsonSerializable(typeof(View<GroupRow[]>))]
 [JsonSerializable(typeof(View<NodeList>))]
 [JsonSerializable(typeof(View<BackupView>))]
+[JsonSerializable(typeof(View<OutageList>))]
+[JsonSerializable(typeof(OutageLine[]))]
+[JsonSerializable(typeof(int[]))]
+[JsonSerializable(typeof(View<ClientListing>))]
 [JsonSerializable(typeof(View<StandbyView>))]
 [JsonSerializable(typeof(View<QuotaRow[]>))]
 [JsonSerializable(typeof(View<RecordList>))]

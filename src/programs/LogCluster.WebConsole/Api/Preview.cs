@@ -12,6 +12,7 @@ namespace LogCluster.WebConsole.Api;
 /// <param name="Record">The record that a group would skip.</param>
 /// <param name="Progress">The progress of a fan-out.</param>
 /// <param name="BackupId">The backup that a restore would read.</param>
+/// <param name="Removal">The queued messages that would be removed. The change takes its fields as parameters.</param>
 public sealed record Preview(
     string[] Warnings,
     bool IsReady,
@@ -21,7 +22,8 @@ public sealed record Preview(
     Difference[]? Changes = null,
     RecordRow? Record = null,
     FanOutProgress? Progress = null,
-    string? BackupId = null
+    string? BackupId = null,
+    Removal? Removal = null
 )
 {
     internal static Preview Of(ChangePlan plan) => Of(plan.Warnings) with { Changes = [.. plan.Changes] };

@@ -164,13 +164,8 @@ internal static class QueueApi
             return $"Published to {name}.";
         });
 
-    private static async Task<QueueEmptying> EmptyingAsync(
-        AdminClient admin,
-        string name,
-        string vhost,
-        string? target,
-        string targetVhost
-    ) => new(admin, await RequireAsync(admin, name, vhost), target is null ? null : await RequireAsync(admin, target, targetVhost));
+    private static async Task<QueueEmptying> EmptyingAsync(AdminClient admin, QueueInfo queue, string? target, string targetVhost) =>
+        new(admin, queue, target is null ? null : await RequireAsync(admin, target, targetVhost));
 
     private static Task<Preview> PlanEmptyingAsync(
         Session session,
@@ -181,20 +176,32 @@ internal static class QueueApi
     ) =>
         session.CallAsync(async admin =>
         {
-            var plan = await (await EmptyingAsync(admin, name, vhost, target, targetVhost)).PlanAsync();
-            var preview = Preview.Of(plan.Warnings);
+            var queue = await RequireAsync(admin, name, vhost);
+            var plan = await (await EmptyingAsync(admin, queue, target, targetVhost)).PlanAsync();
+            var preview = Preview.Of(plan.Warnings) with { Removal = await Removal.OfAsync(admin, queue, plan.Warnings) };
             var messages = Plural.Of(plan.Count, "message");
             Difference[] gain = target is null ? [] : [new(target, null, $"{messages} more")];
             return preview with { IsReady = preview.IsReady && plan.Count > 0, Changes = [new(name, messages, "none"), .. gain] };
         });
 
-    private static Task<Outcome> EmptyAsync(Session session, string name, string? target, string vhost = "", string targetVhost = "") =>
+    private static Task<Outcome> EmptyAsync(
+        Session session,
+        string name,
+        string? target,
+        long? count,
+        string? queueId,
+        string vhost = "",
+        string targetVhost = ""
+    ) =>
         session.ChangeAsync(async admin =>
         {
-            var emptying = await EmptyingAsync(admin, name, vhost, target, targetVhost);
+            var queue = await RequireAsync(admin, name, vhost);
+            var emptying = await EmptyingAsync(admin, queue, target, targetVhost);
+            var plan = await emptying.PlanAsync();
+            (await Removal.OfAsync(admin, queue, plan.Warnings)).RequireConfirmed(count, queueId);
             // A move that ends halfway would double messages, so it continues without its browser.
-            var count = await emptying.ApplyAsync(await emptying.PlanAsync(), CancellationToken.None);
-            return target is null ? $"Purged {name}." : $"Moved {Plural.Of(count, "message")} to {target}.";
+            var movedCount = await emptying.ApplyAsync(plan, CancellationToken.None);
+            return target is null ? $"Purged {name}." : $"Moved {Plural.Of(movedCount, "message")} to {target}.";
         });
 
     private static Task<Preview> PlanRedriveAsync(
@@ -222,12 +229,20 @@ internal static class QueueApi
         });
 
     private static Task<Preview> PlanDeletionAsync(Session session, string name, string vhost = "") =>
-        session.CallAsync(async admin => Preview.Of(new QueueDeletion(admin, await RequireAsync(admin, name, vhost)).Plan()));
+        session.CallAsync(async admin =>
+        {
+            var queue = await RequireAsync(admin, name, vhost);
+            var warnings = new QueueDeletion(admin, queue).Plan();
+            return Preview.Of(warnings) with { Removal = await Removal.OfAsync(admin, queue, warnings) };
+        });
 
-    private static Task<Outcome> DeleteAsync(Session session, string name, string vhost = "") =>
+    private static Task<Outcome> DeleteAsync(Session session, string name, long? count, string? queueId, string vhost = "") =>
         session.ChangeAsync(async admin =>
         {
-            await new QueueDeletion(admin, await RequireAsync(admin, name, vhost)).ApplyAsync();
+            var queue = await RequireAsync(admin, name, vhost);
+            var deletion = new QueueDeletion(admin, queue);
+            (await Removal.OfAsync(admin, queue, deletion.Plan())).RequireConfirmed(count, queueId);
+            await deletion.ApplyAsync();
             return $"Deleted {name}.";
         });
 

@@ -9,12 +9,6 @@ public static class MovePlanner
     /// <summary>The most partitions to choose a move from, so that a plan for many partitions takes only seconds.</summary>
     private const int CandidatesMax = 2_000;
 
-    /// <summary>The minimum difference in bytes between two disks that justifies moving replicas.</summary>
-    private const long UnevenBytesMin = 1_000_000_000;
-
-    /// <summary>The minimum difference that justifies moving replicas, as a fraction of the average bytes per broker.</summary>
-    private const double UnevenShareMin = 0.2;
-
     /// <summary>Returns a sentence that explains why the brokers cannot be drained safely; null if they can.</summary>
     public static string? FaultOfDrain(ClusterLayout layout, IReadOnlySet<int> leaving)
     {
@@ -56,16 +50,17 @@ public static class MovePlanner
 
     /// <summary>
     /// Repairs the rack spread, evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it
-    /// takes those that even out the bytes. If disks still differ much, brokers exchange replicas.
+    /// takes those that even out the bytes. If disks or traffic still differ much, brokers swap replicas and leaders.
     /// </summary>
     public static IReadOnlyList<ReplicaMove> Rebalance(ClusterLayout layout)
     {
         var placement = new Placement(layout, broker => broker.IsInService);
         RackSpread.Repair(placement);
         for (var hasMoved = true; hasMoved; )
-            hasMoved = TryMoveOne(placement) || TryExchange(placement);
+            hasMoved = TryMoveOne(placement) || TryExchange(placement) || TrafficBalance.TrySwapReplicas(placement);
 
         new LeaderBalance(placement, Enumerable.Range(0, placement.PartitionCount)).Even();
+        TrafficBalance.SwapLeaders(placement);
         return placement.Moves();
     }
 
@@ -92,7 +87,7 @@ public static class MovePlanner
         // If every move takes this much, the bytes are even when the replicas are.
         var wantedBytes = (from.Bytes - to.Bytes) / (from.Partitions.Count - to.Partitions.Count);
         return from
-            .Partitions.Where(partition => MayMove(placement, partition, from, to))
+            .Partitions.Where(partition => placement.MayMove(partition, from, to))
             .Take(CandidatesMax)
             .Select(partition => (Partition: partition, Topic: placement.Partition(partition).Id.Topic))
             .OrderByDescending(candidate => from.CountOf(candidate.Topic) - to.CountOf(candidate.Topic))
@@ -110,7 +105,7 @@ public static class MovePlanner
             return false;
         var (full, empty) = (placement.Takers.MaxBy(taker => taker.Bytes)!, placement.Takers.MinBy(taker => taker.Bytes)!);
         var gap = full.Bytes - empty.Bytes;
-        if (gap < Math.Max(UnevenBytesMin, UnevenShareMin * placement.Takers.Average(taker => taker.Bytes)))
+        if (!placement.IsUneven(gap))
             return false;
         var smaller = Exchangeable(placement, empty, full);
         var best = Exchangeable(placement, full, empty)
@@ -135,7 +130,7 @@ public static class MovePlanner
     private static List<(long Bytes, int Partition)> Exchangeable(Placement placement, BrokerLoad from, BrokerLoad to) =>
         [
             .. from
-                .Partitions.Where(partition => MayMove(placement, partition, from, to))
+                .Partitions.Where(partition => placement.MayMove(partition, from, to))
                 .Select(partition => (placement.Partition(partition).Bytes, partition))
                 .Order(),
         ];
@@ -147,13 +142,4 @@ public static class MovePlanner
         at = at < 0 ? ~at : at;
         return sorted.Skip(at - 1).Take(at == 0 ? 1 : 2);
     }
-
-    /// <summary>Returns whether a replica may move between two brokers. A partition without a leader cannot be copied.</summary>
-    private static bool MayMove(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
-        placement.Partition(partition).HasLeader && !to.Partitions.Contains(partition) && KeepsRacks(placement, partition, from, to);
-
-    private static bool KeepsRacks(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
-        from.Broker.Rack == to.Broker.Rack
-        || placement.CountInRack(partition, to.Broker.Rack, from.Broker.Id)
-            <= placement.CountInRack(partition, from.Broker.Rack, from.Broker.Id);
 }

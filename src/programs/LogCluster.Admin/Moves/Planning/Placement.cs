@@ -5,6 +5,12 @@ namespace LogCluster.Admin.Moves.Planning;
 /// </summary>
 internal sealed class Placement
 {
+    /// <summary>The minimum difference between two brokers that justifies a change, as a fraction of their average load.</summary>
+    public const double UnevenShareMin = 0.2;
+
+    /// <summary>The minimum difference in bytes between two disks that justifies moving replicas.</summary>
+    private const long UnevenBytesMin = 1_000_000_000;
+
     private readonly ClusterLayout _layout;
     private readonly int[][] _replicas;
     private readonly SortedDictionary<int, BrokerLoad> _loads = [];
@@ -41,6 +47,18 @@ internal sealed class Placement
     /// <summary>Counts a partition's replicas in a rack, excluding the broker <c>without</c>.</summary>
     public int CountInRack(int partition, string rack, int without) =>
         _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);
+
+    /// <summary>Returns whether a replica may move between two brokers. A partition without a leader cannot be copied.</summary>
+    public bool MayMove(int partition, BrokerLoad from, BrokerLoad to) =>
+        Partition(partition).HasLeader
+        && !to.Partitions.Contains(partition)
+        && (
+            from.Broker.Rack == to.Broker.Rack
+            || CountInRack(partition, to.Broker.Rack, from.Broker.Id) <= CountInRack(partition, from.Broker.Rack, from.Broker.Id)
+        );
+
+    /// <summary>Returns whether a difference in bytes between two disks justifies moving replicas.</summary>
+    public bool IsUneven(long gapBytes) => gapBytes >= Math.Max(UnevenBytesMin, UnevenShareMin * Takers.Average(taker => taker.Bytes));
 
     /// <summary>Chooses the broker for a new replica: the least loaded one in the least used rack.</summary>
     /// <param name="leaving">A broker whose replica does not count.</param>
@@ -107,6 +125,9 @@ internal sealed class BrokerLoad(BrokerPlace broker)
 
     public long Bytes { get; private set; }
 
+    /// <summary>The bytes/s that the broker writes, as a leader or as a follower.</summary>
+    public long BytesPerSecond { get; private set; }
+
     public int CountOf(string topic) => _countByTopic.GetValueOrDefault(topic);
 
     public void Add(int partition, PartitionReplicas replicas)
@@ -114,6 +135,7 @@ internal sealed class BrokerLoad(BrokerPlace broker)
         _partitions.Add(partition);
         _countByTopic[replicas.Id.Topic] = CountOf(replicas.Id.Topic) + 1;
         Bytes += replicas.Bytes;
+        BytesPerSecond += replicas.BytesPerSecond;
     }
 
     public void Remove(int partition, PartitionReplicas replicas)
@@ -121,5 +143,6 @@ internal sealed class BrokerLoad(BrokerPlace broker)
         _partitions.Remove(partition);
         _countByTopic[replicas.Id.Topic] = CountOf(replicas.Id.Topic) - 1;
         Bytes -= replicas.Bytes;
+        BytesPerSecond -= replicas.BytesPerSecond;
     }
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using LogCluster.Admin.Moves;
 using LogCluster.Admin.Moves.Planning;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -10,6 +11,9 @@ namespace LogCluster.Cli.Commands.Moves;
 /// <summary>The options and plan output shared by commands that reassign many partitions.</summary>
 internal sealed class MoveOptions
 {
+    /// <summary>A table omits the traffic columns of a nearly idle cluster.</summary>
+    private const long ShownBytesPerSecondMin = 10_000;
+
     public Option<bool> Execute { get; } = ExecuteOption.Create();
 
     public Option<string?> Throttle { get; } =
@@ -45,13 +49,13 @@ internal sealed class MoveOptions
 
     /// <summary>Prints a reassignment plan, per broker or per partition.</summary>
     /// <param name="movingCount">The number of partitions already being reassigned. The layout contains their target replicas.</param>
-    public void Show(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves, int movingCount)
+    public async Task ShowAsync(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves, int movingCount)
     {
         if (context.Get(Partitions))
             ShowPartitions(context, moves);
         else
             ShowBrokers(context, layout, moves);
-        context.Output.Flush();
+        context.Warn(await MoveRisks.PlanWarningsAsync(context.Admin, layout, moves));
         if (movingCount > 0)
             CommandContext.Errors.WriteLine($"Already moving: {Plural.Of(movingCount, "partition")}.");
         var copied = moves.Count(move => move.Adding.Any());
@@ -73,19 +77,14 @@ internal sealed class MoveOptions
 
     private static void ShowBrokers(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves)
     {
-        using var rows = context.Rows(
-            "broker",
-            "rack",
-            "replicas",
-            "newReplicas",
-            "leaders",
-            "newLeaders",
-            "bytes|size",
-            "newBytes|new size"
-        );
-        foreach (var (before, after) in layout.TotalsAfter([]).Zip(layout.TotalsAfter(moves)))
+        var totals = layout.TotalsAfter([]);
+        string[] columns = ["broker", "rack", "replicas", "newReplicas", "leaders", "newLeaders", "bytes|size", "newBytes|new size"];
+        var showsTraffic = context.Format != OutputFormat.Table || totals.Any(one => one.BytesPerSecond >= ShownBytesPerSecondMin);
+        using var rows = context.Rows(showsTraffic ? [.. columns, "bytesPerSecond|in/s", "newBytesPerSecond|new in/s"] : columns);
+        foreach (var (before, after) in totals.Zip(layout.TotalsAfter(moves)))
         {
-            rows.Write(
+            object?[] cells =
+            [
                 before.Broker.Id,
                 before.Broker.Rack,
                 before.ReplicaCount,
@@ -93,8 +92,9 @@ internal sealed class MoveOptions
                 before.LeaderCount,
                 after.LeaderCount,
                 Shown.Bytes(before.Bytes),
-                Shown.Bytes(after.Bytes)
-            );
+                Shown.Bytes(after.Bytes),
+            ];
+            rows.Write(showsTraffic ? [.. cells, Shown.Bytes(before.BytesPerSecond), Shown.Bytes(after.BytesPerSecond)] : cells);
         }
     }
 }

@@ -34,7 +34,7 @@ internal static class ClusterDrainCommand
                 return;
             await CheckControllersAsync(context.Admin, leaving);
             var (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
-            options.Show(context, layout, Plan(layout, leaving), underWay.Count);
+            await options.ShowAsync(context, layout, Plan(layout, leaving), underWay.Count);
             if (settings.Execute)
             {
                 await settings.ExecuteAsync(context, latest => Plan(latest, leaving), move => move.Removing.Any(leaving.Contains));

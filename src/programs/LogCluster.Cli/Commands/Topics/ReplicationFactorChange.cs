@@ -17,7 +17,7 @@ internal static class ReplicationFactorChange
         if (topics.Except(layout.Partitions.Select(one => one.Id.Topic), StringComparer.Ordinal).FirstOrDefault() is { } unknown)
             throw new AdminException($"Topic {unknown} does not exist.");
         var moves = Plan(layout);
-        options.Show(context, layout, moves, underWay.Count(move => topics.Contains(move.Partition.Topic)));
+        await options.ShowAsync(context, layout, moves, underWay.Count(move => topics.Contains(move.Partition.Topic)));
         if (context.IsDryRun || (!settings.Execute && moves.Any(move => move.Removing.Any())))
             ExecuteOption.Remind(context, options.Execute);
         else

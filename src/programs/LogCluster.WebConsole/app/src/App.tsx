@@ -9,8 +9,10 @@ import {
   KeyRoundIcon,
   LayersIcon,
   MailWarningIcon,
+  PlugIcon,
   SplitIcon,
   UsersIcon,
+  ZapOffIcon,
 } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
@@ -20,12 +22,14 @@ import { readZone, storeZone } from "./format";
 import { Access } from "./pages/Access";
 import { useAmqpKinds } from "./pages/AmqpResources";
 import { Broker } from "./pages/Broker";
+import { Clients } from "./pages/Clients";
 import { DeadLetters } from "./pages/DeadLetters";
 import { AmqpExchange, TopicExchange } from "./pages/Exchange";
 import { Exchanges } from "./pages/Exchanges";
 import { Group } from "./pages/Group";
 import { Groups } from "./pages/Groups";
 import { Login, readSession } from "./pages/Login";
+import { Outages } from "./pages/Outages";
 import { Overview } from "./pages/Overview";
 import { Queue } from "./pages/Queue";
 import { Queues } from "./pages/Queues";
@@ -50,6 +54,8 @@ const sections = [
   ["/vhosts", "Virtual hosts", BoxesIcon],
   ["/schemas", "Schemas", BracesIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
+  ["/clients", "Clients", PlugIcon],
+  ["/outages", "Outages", ZapOffIcon],
   ["/standby", "Standby", CopyIcon],
   ["/access", "Access", KeyRoundIcon],
 ] as const;
@@ -134,6 +140,8 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/exchanges" component={Exchanges} />
           <Route path="/exchanges/:name">{({ name }) => <TopicExchange name={name} />}</Route>
           <Route path="/exchange" component={AmqpExchange} />
+          <Route path="/clients" component={Clients} />
+          <Route path="/outages" component={Outages} />
           <Route path="/vhosts" component={VirtualHosts} />
           <Route path="/schemas" component={Subjects} />
           <Route path="/schema">

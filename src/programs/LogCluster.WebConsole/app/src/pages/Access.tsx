@@ -175,7 +175,7 @@ function Quotas() {
   );
 }
 
-function SetQuota() {
+export function SetQuota({ user, client }: { user?: string; client?: string }) {
   const nameOf = (text: string) => (text === "*" ? "" : text || null);
   const quotaOf = (field: Fields) => ({
     user: nameOf(field("user")),
@@ -185,7 +185,7 @@ function SetQuota() {
     rate: Number(field("rate")),
   });
   return (
-    <Opener label="Set quota" kind="primary" requires={[onCluster("AlterConfigs")]}>
+    <Opener label="Set quota" kind={user ? undefined : "primary"} requires={[onCluster("AlterConfigs")]}>
       <PlannedForm
         verb="Save"
         plan={(field, signal) => api.POST("/api/quotas/preview", { body: quotaOf(field), signal })}
@@ -195,8 +195,8 @@ function SetQuota() {
           Specify a user, a client id or both. For a connection quota, specify an IP address. * sets the default quota.
         </p>
         <div className="pair">
-          <Field label="User" name="user" />
-          <Field label="Client id" name="client" />
+          <Field label="User" name="user" defaultValue={user} />
+          <Field label="Client id" name="client" defaultValue={client} />
           <Select label="Quota" name="key" options={quotaKeys} />
           <Field label="Limit per broker" name="rate" type="number" min={0} step="any" required />
           <Field label="Address" name="ip" />

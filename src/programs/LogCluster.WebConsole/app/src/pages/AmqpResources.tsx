@@ -127,7 +127,9 @@ export function AmqpForm({ kind, former }: { kind: Kind; former?: Values }) {
       verb="Save"
       confirmIfWarned={(field) => field("name") || field("destination")}
       plan={(field, signal) => api.POST("/api/amqp/{kind}/preview", { params, body: withoutPassword(field), signal })}
-      apply={(field) => api.POST("/api/amqp/{kind}", { params, body: bodyOf(field) })}
+      apply={(field, preview) =>
+        api.POST("/api/amqp/{kind}", { params: { ...params, query: { count: preview?.removal?.count ?? 0 } }, body: bodyOf(field) })
+      }
     >
       {kind.fields.map(({ name, label, help, type, default: usual, isKey, choices }) => {
         const input = { name, label, defaultValue: initial[name] ?? usual ?? "" };
@@ -150,7 +152,9 @@ export function AmqpDeletion({ kind, values }: { kind: Kind; values: Values }) {
       confirm={values.name ?? values.user ?? values.destination}
       inputs={[request]}
       plan={(signal) => api.POST("/api/amqp/{kind}/deletion-preview", { ...request, signal })}
-      apply={() => api.POST("/api/amqp/{kind}/deletions", request)}
+      apply={({ removal }) =>
+        api.POST("/api/amqp/{kind}/deletions", { ...request, params: { ...request.params, query: { count: removal?.count } } })
+      }
     />
   );
 }

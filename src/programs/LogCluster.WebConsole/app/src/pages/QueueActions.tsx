@@ -52,7 +52,7 @@ export function QueueActions({ queue: { name, vhost, group, topics, isHeld } }: 
           confirm={name}
           inputs={[params]}
           plan={(signal) => api.GET("/api/queue/emptying", { params, signal })}
-          apply={() => api.POST("/api/queue/emptying", { params })}
+          apply={({ removal }) => api.POST("/api/queue/emptying", { params: { query: { ...params.query, ...removal } } })}
         />
       </Opener>
       <Opener
@@ -67,7 +67,7 @@ export function QueueActions({ queue: { name, vhost, group, topics, isHeld } }: 
           next="/queues"
           inputs={[params]}
           plan={(signal) => api.GET("/api/queue/deletion", { params, signal })}
-          apply={() => api.DELETE("/api/queue", { params })}
+          apply={({ removal }) => api.DELETE("/api/queue", { params: { query: { ...params.query, ...removal } } })}
         />
       </Opener>
     </>
@@ -190,7 +190,7 @@ function MoveMessages(source: Named) {
       confirm={source.name}
       inputs={[params]}
       plan={(signal) => api.GET("/api/queue/emptying", { params, signal })}
-      apply={() => api.POST("/api/queue/emptying", { params })}
+      apply={({ removal }) => api.POST("/api/queue/emptying", { params: { query: { ...params.query, ...removal } } })}
     >
       <Select
         label="To the queue"

@@ -76,7 +76,11 @@ export function Topics() {
               columns={columns}
               keyOf={(topic) => topic.name}
               remote={{ ...query, count }}
-              empty={query.search ? "No topic matches." : "No topics are visible to your user. Create a topic to get started."}
+              empty={
+                query.search
+                  ? "No topic matches."
+                  : "No topics are visible to your user. Create a topic to get started. A standby lists its copies on the Standby page."
+              }
             />
           )}
         </Live>

@@ -1,4 +1,4 @@
-import { skipToken, useQuery } from "@tanstack/react-query";
+import { type UseQueryResult, skipToken, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useCallback, useState } from "react";
 import { type Reply, type Schemas, bodyOf, queries, useOnce } from "../api";
 import { visible } from "../bytes";
@@ -28,7 +28,12 @@ export function Planned({ confirmIfWarned, inputs, intervalMs, plan, apply, show
   const query = useOnce([change.verb, ...inputs], plan, intervalMs);
   const confirm = query.data?.warnings.length ? confirmIfWarned : undefined;
   return (
-    <Change confirm={confirm} {...change} isReady={query.isSuccess && query.data.isReady} send={(field) => apply(query.data!, field)}>
+    <Change
+      confirm={confirm}
+      {...change}
+      isReady={query.isSuccess && query.data.isReady}
+      send={(field) => replanIfRefused(apply(query.data!, field), query)}
+    >
       {children}
       <Loaded query={query}>
         {(preview) => (
@@ -40,6 +45,12 @@ export function Planned({ confirmIfWarned, inputs, intervalMs, plan, apply, show
       </Loaded>
     </Change>
   );
+}
+
+/** The server refuses to remove more messages than were confirmed. The dialog then shows the current plan. */
+async function replanIfRefused(reply: Reply<Schemas["Outcome"]>, query: UseQueryResult<Preview>) {
+  if (!(await reply).response.ok && query.data?.removal) await query.refetch();
+  return reply;
 }
 
 function Effects({ preview: { changes, warnings } }: { preview: Preview }) {
@@ -61,7 +72,8 @@ type PlannedFormProps = Pick<PlannedProps, "verb" | "children"> & {
   /** Returns the name to type if the plan warns. */
   confirmIfWarned?: (field: Fields) => string;
   plan: (field: Fields, signal: AbortSignal) => Reply<Preview>;
-  apply: (field: Fields) => Reply<Schemas["Outcome"]>;
+  /** The preview is missing if the form was submitted before it arrived, and then has no warning. */
+  apply: (field: Fields, preview?: Preview) => Reply<Schemas["Outcome"]>;
 };
 
 const typingPauseMs = 250;
@@ -93,7 +105,7 @@ export function PlannedForm({ verb, confirmIfWarned, plan, apply, children }: Pl
       confirm={query.data?.warnings.length ? confirmIfWarned?.(field) : undefined}
       isReady={!query.isError && query.data?.isReady !== false}
       precheck={precheck}
-      send={() => apply(field)}
+      send={() => replanIfRefused(apply(field, query.data), query)}
       onEdit={onEdit}
     >
       {children}
