@@ -52,7 +52,7 @@ public sealed class TidinessTests
         "to be " + "had",
     ];
 
-    /// <summary>The unambiguous entries of the term table in CONTRIBUTING.md. No pattern matches its own text.</summary>
+    /// <summary>Substitutes for standard terms, each with the term to use. No pattern matches its own text.</summary>
     private static readonly (string Pattern, string Preferred)[] NonstandardTerms =
     [
         ("(?:fail[-]over|look[-]up|back[-]off|time[-]out|set[-]up)s?", "the spelling without a hyphen"),
@@ -89,9 +89,6 @@ public sealed class TidinessTests
         ".targets",
         "",
     ];
-
-    /// <summary>CONTRIBUTING.md has a glossary with words to avoid.</summary>
-    private static readonly string[] WithTranslatedPhrases = ["CONTRIBUTING.md"];
 
     [Fact]
     public void The_top_level_is_fixed()
@@ -156,8 +153,6 @@ public sealed class TidinessTests
         foreach (var file in Repository.Files.Where(file => TextExtensions.Contains(Path.GetExtension(file))))
         {
             var name = Repository.Relative(file);
-            if (WithTranslatedPhrases.Any(name.StartsWith))
-                continue;
             var text = File.ReadAllText(file);
             found.AddRange(
                 from rule in rules
