@@ -3,7 +3,7 @@ using LogCluster.Testing;
 namespace LogCluster.Interop.Exchanges;
 
 /// <summary>
-/// Runs the programs of docs/develop/recipes.md. They wait for a number of messages, not for a time. A message that must not arrive is sent
+/// Runs the recipes of docs/develop/exchanges.md. They wait for a number of messages, not for a time. A message that must not arrive is sent
 /// before one that must, so it would show in the output.
 /// </summary>
 public sealed class RecipeTests
