@@ -7,10 +7,10 @@ namespace LogCluster.Metadata.Tests.Configuration;
 /// <summary>Compares the table of keys with Kafka 4.4.0's.</summary>
 public sealed class KafkaTablesTests
 {
-    /// <summary>The keys in the table "Defaults that differ" of the compatibility page, which gives a reason for each.</summary>
+    /// <summary>The keys in the table "Defaults that differ" of the Differences page, which gives a reason for each.</summary>
     private static readonly string[] OwnDefaults =
     [
-        .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "docs/migrate/compatibility.md"))
+        .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "docs/reference/differences.md"))
             .SkipWhile(line => line != "## Defaults that differ")
             .Skip(1)
             .TakeWhile(line => !line.StartsWith('#'))
