@@ -39,7 +39,7 @@ internal static partial class UserPages
 
     /// <summary>Matches examples, generated references, and the guides whose examples require certificates or ACLs.</summary>
     [GeneratedRegex(
-        @"^docs/(examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|rotate|users)\.md)",
+        @"^docs/(examples/|reference/(?!errors)|security/(authentication|authorization|users)\.md)",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex Excluded();

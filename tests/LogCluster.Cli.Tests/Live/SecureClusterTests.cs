@@ -30,7 +30,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Old_and_new_connections_work_after_each_step_of_the_rotation_guide()
     {
-        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/security/rotate.md"));
+        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/security/users.md"));
         var steps = new Queue<string>(page.Split("```bash\n").Skip(1).Select(rest => rest.Split("```")[0]));
         await StartAsync(nodes: 3);
         await AsAdminAsync("topics create shop.orders --partitions 3");
