@@ -1,4 +1,3 @@
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.RocketMq.Runtime;
 using LogCluster.RocketMq.Wire;

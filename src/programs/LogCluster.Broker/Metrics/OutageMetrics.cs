@@ -28,7 +28,7 @@ internal sealed class OutageMetrics(Func<NodeConfig> config)
     {
         var domains = image
             .Brokers.Values.Where(broker => !string.IsNullOrEmpty(domainOf(broker)))
-            .GroupBy(domainOf, broker => broker.Id)
+            .GroupBy(domainOf, broker => broker.Id, StringComparer.Ordinal)
             .ToList();
         if (domains.Count < DomainsMin)
             return [];
