@@ -13,6 +13,7 @@ using LogCluster.Cli.Commands.Nodes;
 using LogCluster.Cli.Commands.Queues;
 using LogCluster.Cli.Commands.Security;
 using LogCluster.Cli.Commands.Settings;
+using LogCluster.Cli.Commands.State;
 using LogCluster.Cli.Commands.Topics;
 using LogCluster.Cli.Commands.Transactions;
 using LogCluster.Cli.Commands.Typing;
@@ -154,6 +155,7 @@ internal static class CommandTree
                     QuorumCommand.Create(common),
                 ]
             ),
+            new("Configuration as code", StateCommands.Create(common)),
             new(
                 "Backup and migration",
                 [BackupCommand.Create(common), RestoreCommand.Create(common), StandbyCommands.Create(common), MigrateCommand.Create(common)]

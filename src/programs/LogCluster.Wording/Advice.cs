@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.DesiredState;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Transactions;

@@ -76,6 +76,14 @@ public static class WarningText
             PlanWarning.ExchangeDeleted w =>
                 "Pending RocketMQ delays, retries and half messages are deleted too. See: logctl exchanges pending "
                     + SafeText.Arguments(w.Exchange),
+            PlanWarning.OfResource w => $"{w.Resource}: {Of(w.Warning)}",
+            PlanWarning.ResourcesPruned w => $"Pruning deletes {Plural.Of(w.Count, "resource")} that the file does not list.",
+            PlanWarning.DelayedMessagesDeleted w =>
+                $"The delayed messages of {w.Exchange} are deleted too. See: logctl exchanges pending {SafeText.Arguments(w.Exchange)}",
+            PlanWarning.RoutesUnchecked w =>
+                $"The AMQP routes of {Plural.Of(w.UserCount, "other user")} were not checked. To find stopped routes later: logctl health",
+            PlanWarning.AclsSkipped w =>
+                $"Skipped the ACLs of {w.User}: the cluster has no authorizer. Set authorizer.class.name, and apply the file again.",
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records. {AmountOf(w)}",
             PlanWarning.OutageRisk w =>
                 $"Afterwards, the outage of {w.Outage} would stop {Excerpt.OfNames([.. w.Partitions.Select(id => $"{id}")])}.",
@@ -104,7 +112,7 @@ public static class WarningText
                     + "producer is fenced. Blocked consumers resume.",
             PlanWarning.LoginEnds w =>
                 $"{w.User} can no longer authenticate. Its connections, tokens, access keys and RabbitMQ permissions end, but Apache "
-                    + "Kafka retains the connections and tokens. Its DENY ACLs remain.",
+                    + $"Kafka retains the connections and tokens.{(w.KeepsDenials ? " Its DENY ACLs remain." : "")}",
             PlanWarning.AclDeleted w => $"This ACL is deleted: {w.Acl}",
             PlanWarning.QuotaDeleted w => $"The quota {w.Quota.Key} of {w.Quota.Entity} is deleted.",
             PlanWarning.GrantsHidden w => $"All ALLOW ACLs and quotas of {w.User} are deleted, including those that you may not list.",

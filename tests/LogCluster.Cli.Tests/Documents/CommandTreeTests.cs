@@ -21,6 +21,7 @@ public sealed partial class CommandTreeTests
     [
         "topics alter",
         "topics apply",
+        "apply",
         "config alter",
         "amqp policies set",
         "amqp operator-policies set",
@@ -43,6 +44,7 @@ public sealed partial class CommandTreeTests
         ("topics create", "new"),
         ("topics alter", "old --partitions 2 --set retention.ms=1d"),
         ("topics apply", "topics.json"),
+        ("apply", "cluster.yaml"),
         ("produce", "old"),
         ("groups pause", "free"),
         ("groups resume", "held"),
@@ -143,6 +145,7 @@ public sealed partial class CommandTreeTests
         using var directory = new TemporaryDirectory();
         directory.Write("topics.json", """[{"name": "new"}, {"name": "old", "partitions": 2, "config": {"retention.ms": "1d"}}]""");
         directory.Write("users.json", """[{"name": "old", "passwordFile": "topics.json"}]""");
+        directory.Write("cluster.yaml", "topics: [{name: new}]\nquotas: [{user: old, limits: {producer_byte_rate: 1MB}}]");
         directory.Write("order.avsc", "\"int\"");
         var contexts = directory.Write("contexts", "current=first\ncontext.first=localhost\ncontext.second=localhost\n");
         var logctl = new Logctl(node.Bootstrap).In(directory.Path).With("LOGCLUSTER_CONTEXT", contexts);

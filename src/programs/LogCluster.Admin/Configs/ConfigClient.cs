@@ -13,25 +13,54 @@ public sealed class ConfigClient(Cluster cluster)
     private const short DocumentationVersion = 3;
     private const sbyte TopicSource = 1;
     private const sbyte DefaultSource = 5;
+    private const sbyte GroupSource = 8;
+
+    /// <summary>The first version of ListConfigResources that lists groups (KIP-1142).</summary>
+    private const short GroupListVersion = 1;
 
     public async Task ApplyAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
     {
         var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.Quorum.ConnectAsync();
+        if (await AlterAsync(broker, [(resource, changes)], validateOnly) is [var failure, ..])
+            throw failure;
+    }
+
+    /// <summary>Changes many topics or groups in one request, and returns an error for each that the cluster rejects.</summary>
+    internal async Task<List<AdminException>> ApplyAllAsync(
+        IEnumerable<(ResourceName Resource, IReadOnlyList<ConfigChange> Changes)> resources,
+        bool validateOnly
+    ) => await AlterAsync(await cluster.Quorum.ConnectAsync(), resources, validateOnly);
+
+    private static async Task<List<AdminException>> AlterAsync(
+        BrokerConnection broker,
+        IEnumerable<(ResourceName Resource, IReadOnlyList<ConfigChange> Changes)> resources,
+        bool validateOnly
+    )
+    {
         var request = new IncrementalAlterConfigsRequest { ValidateOnly = validateOnly };
-        request.Resources.Add(new() { ResourceType = resource.Type, ResourceName = resource.Name });
-        foreach (var (name, operation, value) in changes)
-            request
-                .Resources[0]
-                .Configs.Add(
-                    new()
-                    {
-                        Name = name,
-                        ConfigOperation = operation,
-                        Value = value,
-                    }
-                );
+        foreach (var (resource, changes) in resources)
+        {
+            request.Resources.Add(new() { ResourceType = resource.Type, ResourceName = resource.Name });
+            foreach (var (name, operation, value) in changes)
+                request
+                    .Resources[^1]
+                    .Configs.Add(
+                        new()
+                        {
+                            Name = name,
+                            ConfigOperation = operation,
+                            Value = value,
+                        }
+                    );
+        }
+
         using var response = await broker.SendAsync(request);
-        response.Body.Responses[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Responses[0].ErrorMessage);
+        return
+        [
+            .. from result in response.Body.Responses
+            where result.ErrorCode != ErrorCode.None
+            select result.ErrorCode.ToException($"{new ResourceName(result.ResourceType, result.ResourceName)}", result.ErrorMessage),
+        ];
     }
 
     /// <summary>Returns the value of one key; null if there is none.</summary>
@@ -65,6 +94,39 @@ public sealed class ConfigClient(Cluster cluster)
         IEnumerable<string> topics,
         params string[] keys
     ) => ReadTopicsAsync(topics, keys, hasSource: source => source == TopicSource);
+
+    /// <summary>
+    /// Reads all settings that are set on these topics, or on these groups, by resource name. It omits topics that do not exist, and throws
+    /// for any other error.
+    /// </summary>
+    internal async Task<SortedDictionary<string, Dictionary<string, string>>> ReadOverridesAsync(IEnumerable<ResourceName> resources)
+    {
+        var overrides = new SortedDictionary<string, Dictionary<string, string>>(StringComparer.Ordinal);
+        foreach (var some in resources.Chunk(TopicsPerRequest))
+        {
+            using var response = await (await cluster.AnyAsync()).SendAsync(Request(some, keys: []));
+            foreach (var result in response.Body.Results.Where(result => result.ErrorCode != ErrorCode.UnknownTopicOrPartition))
+            {
+                result.ErrorCode.ThrowIfError($"{new ResourceName(result.ResourceType, result.ResourceName)}", result.ErrorMessage);
+                overrides[result.ResourceName] = result
+                    .Configs.Where(config => config is { Value: not null, ConfigSource: TopicSource or GroupSource })
+                    .ToDictionary(config => config.Name, config => config.Value!, StringComparer.Ordinal);
+            }
+        }
+
+        return overrides;
+    }
+
+    /// <summary>Lists the groups that have their own settings; none on a broker that cannot list them, such as Apache Kafka 4.0.</summary>
+    internal async Task<List<string>> ListConfiguredGroupsAsync()
+    {
+        var broker = await cluster.AnyAsync();
+        if (!broker.Supports(ApiKey.ListConfigResources) || broker.Negotiate(ApiKey.ListConfigResources) < GroupListVersion)
+            return [];
+        using var response = await broker.SendAsync(new ListConfigResourcesRequest { ResourceTypes = [ResourceName.Group("").Type] });
+        response.Body.ErrorCode.ThrowIfError("Listing group settings");
+        return response.Body.ConfigResources.ConvertAll(resource => resource.ResourceName);
+    }
 
     /// <summary>Returns the <c>retention.ms</c> of the topics for which neither the topic, the cluster nor the node sets it.</summary>
     internal async Task<Dictionary<string, long>> ReadDefaultRetentionsAsync(IEnumerable<string> topics) =>

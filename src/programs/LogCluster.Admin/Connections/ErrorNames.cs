@@ -27,8 +27,11 @@ public static class ErrorNames
     public static void ThrowIfError(this ErrorCode code, string subject, string? message = null)
     {
         if (code != ErrorCode.None)
-            throw new AdminException($"{subject}: {code.Describe(message)}.") { Error = code };
+            throw code.ToException(subject, message);
     }
+
+    internal static AdminException ToException(this ErrorCode code, string subject, string? message) =>
+        new($"{subject}: {code.Describe(message)}.") { Error = code };
 
     /// <summary>
     /// Awaits a call, and returns null if authorization fails. For example, an on-call user may describe resources but not read records.

@@ -239,7 +239,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
                 : throw Invalid(field, $"Write {pair} as NAME=VALUE.");
     }
 
-    private static string TextOf(JsonNode? value) =>
+    internal static string TextOf(JsonNode? value) =>
         value switch
         {
             JsonArray items => string.Join(',', items),

@@ -9,7 +9,23 @@ namespace LogCluster.Admin.Operations;
 public abstract record PlanWarning
 {
     /// <summary>Whether a change of settings deletes data immediately, or may do so. Such a change requires a confirmation.</summary>
-    public bool DeletesData => this is SettingDeletes { Count: not 0 } or PolicyRemoves;
+    public bool DeletesData =>
+        this is SettingDeletes { Count: not 0 } or PolicyRemoves or ResourcesPruned or OfResource { Warning.DeletesData: true };
+
+    /// <summary>A warning about one of the many resources in a plan.</summary>
+    public sealed record OfResource(string Resource, PlanWarning Warning) : PlanWarning;
+
+    /// <summary>The plan deletes resources that a file does not list.</summary>
+    public sealed record ResourcesPruned(int Count) : PlanWarning;
+
+    /// <summary>A delayed AMQP exchange is deleted with its pending messages.</summary>
+    public sealed record DelayedMessagesDeleted(string Exchange) : PlanWarning;
+
+    /// <summary>Some deleted users may own AMQP routes, which were not looked up.</summary>
+    public sealed record RoutesUnchecked(int UserCount) : PlanWarning;
+
+    /// <summary>A user's ACLs are not stored, because the cluster has no authorizer.</summary>
+    public sealed record AclsSkipped(string User) : PlanWarning;
 
     /// <summary>The number of queued messages that the change removes, as far as it is known.</summary>
     public long RemovedCount =>
@@ -183,7 +199,7 @@ public abstract record PlanWarning
     /// <summary>Some redriven messages have expired. The broker delivers them, but Qpid JMS returns them by default.</summary>
     public sealed record MessagesExpired(long Count) : PlanWarning;
 
-    public sealed record LoginEnds(string User) : PlanWarning;
+    public sealed record LoginEnds(string User, bool KeepsDenials = true) : PlanWarning;
 
     public sealed record AclDeleted(Acl Acl) : PlanWarning;
 

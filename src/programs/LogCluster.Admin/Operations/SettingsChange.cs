@@ -10,10 +10,16 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
     public async Task<SettingsPlan> PlanAsync(IReadOnlyList<ConfigChange> changes)
     {
         await admin.Configs.ApplyAsync(resource, changes, validateOnly: true);
+        return new(changes) { Warnings = await ForecastAsync(changes) };
+    }
+
+    /// <summary>Predicts the effects of the changes, which requires no permission to make them.</summary>
+    internal async Task<List<PlanWarning>> ForecastAsync(IReadOnlyList<ConfigChange> changes)
+    {
         var warnings = await new RetentionForecast(admin).OfSettingsAsync(resource, changes);
         if (await CountUnwritableAsync(changes) is > 0 and var count)
             warnings.Add(new PlanWarning.TooFewInSync(count));
-        return new(changes) { Warnings = warnings };
+        return warnings;
     }
 
     public Task ApplyAsync(SettingsPlan plan) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly: false);

@@ -80,12 +80,18 @@ public sealed class ReassignmentClient(Cluster cluster)
     /// Returns the lowest replication factor among a topic's partitions. Replicas being added by a reassignment are excluded if the user
     /// may list reassignments.
     /// </summary>
-    public async Task<short> ReplicationFactorOfAsync(TopicInfo topic)
+    public async Task<short> ReplicationFactorOfAsync(TopicInfo topic) => (await ReadReplicationFactorsAsync([topic]))[topic.Name];
+
+    /// <summary>Returns the result of <see cref="ReplicationFactorOfAsync"/> for many topics by name, with at most one request.</summary>
+    internal async Task<Dictionary<string, short>> ReadReplicationFactorsAsync(IReadOnlyList<TopicInfo> topics)
     {
-        var adding = (await ListAsync().IfAllowedAsync() ?? [])
-            .Where(move => move.Partition.Topic == topic.Name)
-            .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
-        return (short)topic.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
+        var moves = topics.Count == 0 ? null : await ListAsync().IfAllowedAsync();
+        var adding = (moves ?? []).ToDictionary(move => move.Partition, move => move.Adding.Count);
+        return topics.ToDictionary(
+            topic => topic.Name,
+            topic => (short)topic.Places.Min(place => place.Info.Replicas.Count - adding.GetValueOrDefault(place.Id)),
+            StringComparer.Ordinal
+        );
     }
 
     /// <summary>

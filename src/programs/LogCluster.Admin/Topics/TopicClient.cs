@@ -160,12 +160,16 @@ public sealed class TopicClient(Cluster cluster)
     ) => (await CreateAsync([name], new(partitions, replicas, config), validateOnly))[0].RequireSuccess();
 
     /// <summary>Creates as many of these topics as it can, and returns the outcome for each.</summary>
-    public async Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<string> names, TopicLayout layout, bool validateOnly)
+    public Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<string> names, TopicLayout layout, bool validateOnly) =>
+        CreateAsync([.. names.Select(name => (name, layout))], validateOnly);
+
+    /// <inheritdoc cref="CreateAsync(IReadOnlyList{string}, TopicLayout, bool)"/>
+    internal async Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<(string Name, TopicLayout Layout)> topics, bool validateOnly)
     {
-        if (names.Any(name => name.Length > NameLengthMax))
+        if (topics.Any(topic => topic.Name.Length > NameLengthMax))
             throw new AdminException($"A topic name may have at most {NameLengthMax} characters.");
         var request = new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, ValidateOnly = validateOnly };
-        foreach (var name in names)
+        foreach (var (name, layout) in topics)
         {
             var topic = new CreateTopicsRequest.CreatableTopic
             {

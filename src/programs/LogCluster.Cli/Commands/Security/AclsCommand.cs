@@ -41,7 +41,7 @@ internal static class AclsCommand
             var filter = new AclFilter(Principal: context.Get(user) is { } name ? $"{AclArguments.ParseUser(name)}" : null);
             if (context.Get(resource) is { } typed)
             {
-                var (covered, _) = AclArguments.ParseResource(typed);
+                var (covered, _) = AclText.ParseResource(typed);
                 filter = filter with { Type = covered.Type, Name = covered.Name, Pattern = PatternType.Match };
             }
 
@@ -170,7 +170,7 @@ internal sealed class AclArguments
 
     public List<Acl> Read(CommandContext context)
     {
-        var (resource, pattern) = ParseResource(context.Get(Target));
+        var (resource, pattern) = AclText.ParseResource(context.Get(Target));
         var user = $"{ParseUser(context.Get(User))}";
         var host = context.Get(Host) ?? Acl.Wildcard;
         if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
@@ -187,7 +187,7 @@ internal sealed class AclArguments
                     pattern,
                     user,
                     host,
-                    Parse<AclOperation>(word, "operation"),
+                    AclText.Parse<AclOperation>(word, "operation"),
                     permission
                 )),
         ];
@@ -195,31 +195,6 @@ internal sealed class AclArguments
 
     public static Principal ParseUser(string typed) => Principal.TryParse(typed) ?? Principal.User(typed);
 
-    public static (Resource Resource, PatternType Pattern) ParseResource(string typed)
-    {
-        if (typed == "cluster")
-            return (Resource.Cluster, PatternType.Literal);
-        if (typed.Split('/', 2) is not [var word, { Length: > 0 } name])
-            throw new WrongCommandLineException(
-                $"{typed} is not a resource: use topic/NAME, group/NAME, transactional-id/NAME or cluster."
-            );
-        var type = Parse<ResourceType>(word, "type of resource");
-        if (type == ResourceType.Topic && name[..^1].Contains('*', StringComparison.Ordinal))
-            throw new WrongCommandLineException($"{typed} matches no topic: * is allowed only at the end of the name.");
-        return name is [_, .., '*'] ? (new(type, name[..^1]), PatternType.Prefixed) : (new(type, name), PatternType.Literal);
-    }
-
-    /// <summary>Returns the enum values that an ACL can contain: all except the first two, Unknown and Any.</summary>
-    private static T[] ValuesOf<T>()
-        where T : struct, Enum => Enum.GetValues<T>()[2..];
-
     private static string WordsOf<T>()
-        where T : struct, Enum => string.Join(", ", ValuesOf<T>().Select(AclWords.Of));
-
-    /// <summary>Parses the name of an enum, also in Kafka's spellings: DescribeConfigs and DESCRIBE_CONFIGS.</summary>
-    public static T Parse<T>(string word, string kind)
-        where T : struct, Enum =>
-        Enum.TryParse<T>(string.Concat(word.Where(char.IsLetter)), ignoreCase: true, out var value) && ValuesOf<T>().Contains(value)
-            ? value
-            : throw new WrongCommandLineException($"{word} is not a known {kind}. Use one of: {WordsOf<T>()}.");
+        where T : struct, Enum => string.Join(", ", AclText.WordsOf<T>());
 }
