@@ -560,6 +560,25 @@ test.describe("in Tokyo", () => {
   });
 });
 
+test("an exported cluster file shows a later change as drift", async ({ page }) => {
+  await cluster.startOpen();
+  await cluster.logctl("topics create orders --config=retention.ms=7d");
+  await page.goto("/cluster-file");
+  const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Export as YAML").click()]);
+  const buffer = readFileSync(await file.path());
+  const upload = (name: string, content: Buffer) =>
+    page.getByLabel("File", { exact: true }).setInputFiles({ name, mimeType: "text/plain", buffer: content });
+  await upload("cluster.yaml", buffer);
+  await expect(page.getByText("The cluster matches the file.")).toBeVisible();
+
+  await cluster.logctl("topics create unlisted");
+  await page.getByLabel("Include resources").check();
+  await expect(row(page, "Preview", "Delete topic/unlisted")).toBeVisible();
+  await inspect(page, "cluster-file");
+  await upload("wrong.yaml", Buffer.from("topics:\n  - nme: orders"));
+  await expect(page.getByRole("alert")).toContainText("wrong.yaml, line 2, at $.topics[0].nme");
+});
+
 test("a user logs in at a real provider of OpenID Connect, and returns to the same page", async ({ page, request }) => {
   const issuer = `http://${hosts[0]}:7392`;
   const provider = new Provider(issuer, {

@@ -37,6 +37,7 @@ internal static class ConsoleApi
         TransactionApi.Map(api);
         AccessApi.Map(api);
         AmqpApi.Map(api);
+        ClusterFileApi.Map(api);
     }
 
     /// <summary>Marks a POST request as a preview, which a read-only console allows.</summary>
@@ -67,6 +68,8 @@ internal enum Exemption
 [JsonSerializable(typeof(Credentials))]
 [JsonSerializable(typeof(DeadLetterRow[]))]
 [JsonSerializable(typeof(ElectionPlan))]
+[JsonSerializable(typeof(ExportedFile))]
+[JsonSerializable(typeof(UploadedFile))]
 [JsonSerializable(typeof(LoginState))]
 [JsonSerializable(typeof(Outcome))]
 [JsonSerializable(typeof(MovePlan))]

@@ -4,6 +4,7 @@ import {
   BoxesIcon,
   BracesIcon,
   CopyIcon,
+  FileDiffIcon,
   GaugeIcon,
   InboxIcon,
   KeyRoundIcon,
@@ -23,6 +24,7 @@ import { Access } from "./pages/Access";
 import { useAmqpKinds } from "./pages/AmqpResources";
 import { Broker } from "./pages/Broker";
 import { Clients } from "./pages/Clients";
+import { ClusterFile } from "./pages/ClusterFile";
 import { DeadLetters } from "./pages/DeadLetters";
 import { AmqpExchange, TopicExchange } from "./pages/Exchange";
 import { Exchanges } from "./pages/Exchanges";
@@ -58,6 +60,7 @@ const sections = [
   ["/outages", "Outages", ZapOffIcon],
   ["/standby", "Standby", CopyIcon],
   ["/access", "Access", KeyRoundIcon],
+  ["/cluster-file", "Cluster file", FileDiffIcon],
 ] as const;
 
 export function App() {
@@ -150,6 +153,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/transactions" component={Transactions} />
           <Route path="/standby" component={Standby} />
           <Route path="/access" component={Access} />
+          <Route path="/cluster-file" component={ClusterFile} />
           <Route>
             <Page title="Not found">
               <p>The console has no such page.</p>

@@ -1,6 +1,7 @@
 export const bytesOf = (base64: string) => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
 export const textOf = (base64: string | null) => new TextDecoder().decode(bytesOf(base64 ?? ""));
-export const base64Of = (text: string) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+export const base64OfBytes = (bytes: Uint8Array) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+export const base64Of = (text: string) => base64OfBytes(new TextEncoder().encode(text));
 
 export const encodings = { text: "Text", hex: "Hex", base64: "Base64" };
 
