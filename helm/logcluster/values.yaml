@@ -74,10 +74,10 @@ users: []
 # Broker settings, such as log.retention.hours: 72. They are checked before any pod restarts.
 config: {}
 
-# Topics to create and change, as a list: {name: orders, partitions: 12, replicas: 3, config: {retention.ms: 86400000}}. None is ever deleted.
+# Topics to create and change, as a list: {name: orders, partitions: 12, replicas: 3, config: {retention.ms: 86400000}}. Each upgrade removes the unlisted settings of these topics. No topic is ever deleted.
 topics: []
 
-# Settings of groups and queues, as a list: {group: workers, config: {share.retry.backoff.ms: 1000}}.
+# Settings of groups and queues, as a list: {group: workers, config: {share.retry.backoff.ms: 1000}}. Each upgrade removes the unlisted settings of these groups.
 groups: []
 
 persistence:
@@ -118,10 +118,20 @@ backup:
 resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
 
 topologySpread:
-  # The topology label across which pods are spread. The zone or region becomes broker.rack, which spreads each partition's replicas. This requires Kubernetes 1.35.
+  # The topology label across which pods are spread. The zone or region becomes broker.rack, which spreads each partition's replicas.
   key: topology.kubernetes.io/zone
+  # Whether that label becomes broker.rack: auto, true or false. Kubernetes copies the label to pods since 1.35, so auto rejects several nodes on an older version. There, use false, or true if a feature gate or webhook copies the label.
+  racks: auto
   # ScheduleAnyway, or DoNotSchedule to keep a pod pending instead of placing two in one zone.
   whenUnsatisfiable: ScheduleAnyway
+
+rebalance:
+  # The cron schedule of a job that rebalances partitions, such as "0 3 * * *". Empty for no job.
+  schedule: ""
+  # The job moves partitions only if the busiest broker exceeds the mean by this percentage, or if replicas must be spread over racks.
+  thresholdPercent: 20
+  # The replication throttle per broker, in bytes/s.
+  throttle: 50MB
 
 podDisruptionBudget:
   # Lets Kubernetes evict one node at a time.
@@ -133,7 +143,7 @@ terminationGracePeriodSeconds: 660
 metrics:
   # Creates a ServiceMonitor for the Prometheus operator.
   serviceMonitor: false
-  # The name from users as which the ServiceMonitor authenticates. A cluster with authentication hides topic and group series from anonymous scrapes. See "Alerts" below.
+  # The name from users as which the ServiceMonitor authenticates. With security.acls, it may describe all topics and groups. A cluster with authentication hides topic and group series from anonymous scrapes. See "Alerts" below.
   user: ""
   # Creates a PrometheusRule with the alerts in files/alerts.yaml.
   prometheusRule: false

@@ -47,6 +47,15 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/* Not empty if the topology label of a pod becomes its broker.rack. */}}
+{{- define "logcluster.hasRacks" -}}
+{{- $spread := .Values.topologySpread -}}
+{{- $isCopied := has $spread.key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") -}}
+{{- if kindIs "bool" $spread.racks }}{{ ternary "true" "" $spread.racks }}
+{{- else if $isCopied }}true
+{{- end }}
+{{- end }}
+
 {{- define "logcluster.serviceAccount" -}}
 {{- .Values.serviceAccount.name | default (ternary (include "logcluster.name" .) "default" .Values.serviceAccount.create) -}}
 {{- end }}

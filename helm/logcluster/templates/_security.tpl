@@ -43,6 +43,11 @@
 {{- (index . 1).secret | default (printf "%s-user-%s" (include "logcluster.name" (index . 0)) (index . 1).name) -}}
 {{- end }}
 
+{{/* Not empty if clients require an ACL for every resource. While a cluster is being secured, resources without ACLs are open. */}}
+{{- define "logcluster.deniesByDefault" -}}
+{{- if and .Values.security.acls (ne (get .Values.config "allow.everyone.if.no.acl.found" | toString | lower) "true") }}true{{ end -}}
+{{- end }}
+
 {{/* The security protocol of a listener for clients. */}}
 {{- define "logcluster.protocol" -}}
 {{- if has .authentication (list "scram" "oauth") }}SASL_{{ end }}{{ if .tls }}SSL{{ else }}PLAINTEXT{{ end -}}

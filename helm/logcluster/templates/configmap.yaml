@@ -7,6 +7,11 @@ data:
   {{- $users := list }}
   {{- range .Values.users }}
   {{- $password := ternary (dict) (dict "passwordFile" (print "/etc/logcluster-users/" .name)) (not (not .external)) }}
-  {{- $users = append $users (merge $password (dict "name" .name "acls" (.acls | default list))) }}
+  {{- $acls := .acls | default list }}
+  {{- /* Consumer alerts require the topic and group series. Where resources without ACLs are open, these ACLs would close them all. */}}
+  {{- if and (eq .name (toString $.Values.metrics.user)) (include "logcluster.deniesByDefault" $) }}
+  {{- range list "topic/*" "group/*" }}{{ $acls = append $acls (dict "resource" . "operations" (list "describe")) }}{{ end }}
+  {{- end }}
+  {{- $users = append $users (merge $password (dict "name" .name "acls" $acls)) }}
   {{- end }}
   users.json: {{ toJson $users | quote }}

@@ -69,8 +69,8 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ quote $.Values.bucket.secret }}, key: {{ . }}}}
             {{- end }}
             {{- end }}
-            {{- if has $.Values.topologySpread.key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") }}
-            # Kubernetes copies the label from the machine since 1.35; before that the rack stays empty.
+            {{- if include "logcluster.hasRacks" $ }}
+            # Kubernetes copies the label from the machine to the pod.
             - name: LOGCLUSTER_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $.Values.topologySpread.key }}']"}}
             {{- end }}

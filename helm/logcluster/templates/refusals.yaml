@@ -231,3 +231,14 @@
 {{- fail "metrics.user does not match any user with a password. Set it to a name from users." }}
 {{- end }}
 {{- end }}
+{{- if and (include "logcluster.deniesByDefault" .) .Values.metrics.serviceMonitor .Values.metrics.prometheusRule (not .Values.metrics.user) }}
+{{- $admitsAnonymous := has "User:ANONYMOUS" .Values.security.superUsers }}
+{{- range .Values.users }}{{ $admitsAnonymous = or $admitsAnonymous (and (has .name (list "ANONYMOUS" "*")) .acls) }}{{ end }}
+{{- if not $admitsAnonymous }}
+{{- fail "With security.acls, anonymous scrapes omit topic and group series, so the consumer alerts would never fire. Add a user such as prometheus to users, and set metrics.user to its name. See \"Alerts\" in the README." }}
+{{- end }}
+{{- end }}
+{{- $isAutomatic := not (kindIs "bool" .Values.topologySpread.racks) }}
+{{- if and $isAutomatic (include "logcluster.hasRacks" .) (gt (int .Values.replicas) 1) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "Kubernetes %s does not copy the label %s to pods, so brokers would have no rack, and all replicas of a partition could share a zone. Use Kubernetes 1.35, or set topologySpread.racks=false to run without racks. If a feature gate or webhook copies the label, set topologySpread.racks=true. With \"helm template\", specify your version with --kube-version." .Capabilities.KubeVersion.Version .Values.topologySpread.key) }}
+{{- end }}

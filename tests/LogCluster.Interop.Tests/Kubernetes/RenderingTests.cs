@@ -16,6 +16,7 @@ public sealed class RenderingTests
         ChartTests.Secured
         + ",tls.issuer.name=company,users[0].secret=shop,topics[0].name=orders,controllers.replicas=3,serviceAccount.create=true,"
         + "networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true,"
+        + "metrics.user=shop,rebalance.schedule=@daily,"
         + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100,"
         + ChartTests.Exposed;
 
@@ -66,7 +67,7 @@ public sealed class RenderingTests
             Assert.Matches($"^{longest}.{{0,23}}$", one.Name);
             Assert.Contains("\n  namespace: \"shop\"\n", one.Text, StringComparison.Ordinal);
             Assert.DoesNotMatch(@"\bmine\b", one.Text);
-            var count = one.Kind is "Job" or "StatefulSet" ? 2 : 1;
+            var count = one.Kind is "Job" or "CronJob" or "StatefulSet" ? 2 : 1;
             Assert.Equal((count, count), (one.Text.AsSpan().Count("team: red"), one.Text.AsSpan().Count("owner: ann")));
         }
     }
@@ -78,7 +79,7 @@ public sealed class RenderingTests
     [InlineData("extraVolumes[0].name=extra,extraVolumes[0].secret.secretName=keys", "secretName: keys")]
     [InlineData("extraVolumeMounts[0].name=extra,extraVolumeMounts[0].mountPath=/keys", "mountPath: /keys")]
     public async Task A_value_reaches_nodes_and_jobs(string values, string expected) =>
-        Assert.All((await RenderAsync($"{Everything},{values}")).Where(one => one.Kind is "Job" or "StatefulSet"), one =>
+        Assert.All((await RenderAsync($"{Everything},{values}")).Where(one => one.Kind is "Job" or "CronJob" or "StatefulSet"), one =>
             Assert.Contains(expected, one.Text, StringComparison.Ordinal)
         );
 
