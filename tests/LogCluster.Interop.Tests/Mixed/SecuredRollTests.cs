@@ -6,7 +6,7 @@ using LogCluster.Interop.Transactions;
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>
-/// Secured clusters whose nodes restart one by one under an application. The steps are those of docs/security/migrate.md.
+/// Secured clusters whose nodes restart one by one under an application. The steps are those of docs/security/authentication.md.
 /// </summary>
 public sealed class SecuredRollTests : IAsyncLifetime
 {

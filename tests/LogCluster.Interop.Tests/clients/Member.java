@@ -11,7 +11,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
  * A member of a consumer group (KIP-848) that commits after each poll, until SIGTERM. It prints the same lines as kafkajs-member.cjs.
  * Arguments: BOOTSTRAP TOPIC GROUP.
  *
- * <p>It does not use automatic commits, because the client can send those out of order. See "Known client bugs" in compatibility.md.
+ * <p>It does not use automatic commits, because the client can send those out of order. See "Known client bugs" in differences.md.
  */
 public class Member {
     private static volatile boolean stopping;

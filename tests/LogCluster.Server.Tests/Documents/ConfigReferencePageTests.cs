@@ -12,7 +12,7 @@ public sealed class ConfigReferencePageTests
 
         This page describes every node, topic and group setting. [Configure](../operate/configure.md) explains how to set them, and
         `logcluster config KEY` prints a single entry. You can change a dynamic setting at runtime; other settings require a restart.
-        [A few defaults](../migrate/compatibility.md#defaults-that-differ) depend on the machine.
+        [A few defaults](../reference/differences.md#defaults-that-differ) depend on the machine.
 
         Every node setting has an environment variable: `LOGCLUSTER_LOG_DIRS` sets `log.dirs`, and `LOGCLUSTER_GATEWAY_LISTENERS` sets
         `logcluster.gateway.listeners`.

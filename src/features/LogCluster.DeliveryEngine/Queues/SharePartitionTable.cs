@@ -40,16 +40,17 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     /// <summary>Sums the record locks of each member of a group, over the loaded share partitions.</summary>
     public RecordLocks DescribeLocks(string groupId)
     {
-        var members =
+        var held =
             from queue in Of(groupId)
-            from held in queue.UseLocks(locks => locks.Describe()) ?? []
-            group held by queue.Group.Settings.IsLeased ? ShareLeases.MemberOf(held.MemberId) : held.MemberId into locks
-            select new RecordLocks.Member
+            from locks in queue.UseLocks(locks => locks.Describe()) ?? []
+            select (MemberId: queue.Group.Settings.IsLeased ? ShareLeases.MemberOf(locks.MemberId) : locks.MemberId, Locks: locks);
+        var members = held.GroupBy(entry => entry.MemberId, entry => entry.Locks, StringComparer.Ordinal)
+            .Select(member => new RecordLocks.Member
             {
-                MemberId = locks.Key,
-                Count = locks.Sum(held => held.Count),
-                OldestAgeMs = locks.Max(held => held.AgeMs),
-            };
+                MemberId = member.Key,
+                Count = member.Sum(locks => locks.Count),
+                OldestAgeMs = member.Max(locks => locks.AgeMs),
+            });
         return new() { Members = [.. members] };
     }
 
