@@ -567,7 +567,7 @@ test("an exported cluster file shows a later change as drift", async ({ page }) 
   const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Export as YAML").click()]);
   const buffer = readFileSync(await file.path());
   const upload = (name: string, content: Buffer) =>
-    page.getByLabel("File", { exact: true }).setInputFiles({ name, mimeType: "text/plain", buffer: content });
+    page.getByLabel("File to compare").setInputFiles({ name, mimeType: "text/plain", buffer: content });
   await upload("cluster.yaml", buffer);
   await expect(page.getByText("The cluster matches the file.")).toBeVisible();
 

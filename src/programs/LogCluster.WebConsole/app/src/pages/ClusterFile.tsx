@@ -3,7 +3,7 @@ import { api, bodyOf, useOnce } from "../api";
 import { base64OfBytes, visible } from "../bytes";
 import { Differences } from "../parts/dialogs";
 import { Field } from "../parts/inputs";
-import { Card, Failure, Loaded, Notice, Page } from "../parts/layout";
+import { Failure, Loaded, Notice, Page } from "../parts/layout";
 
 /** Base64 adds a third, and the console accepts requests of 2 MiB. */
 const fileBytesMax = 1 << 20;
@@ -31,22 +31,20 @@ export function ClusterFile() {
   return (
     <Page title="Cluster file" actions={<button onClick={() => download().catch(setError)}>Export as YAML</button>}>
       <Failure error={error} />
-      <Card title="Compare with a file">
-        <div className="stack">
-          <Field
-            label="File"
-            type="file"
-            accept=".yaml,.yml,.json"
-            hint="The comparison changes nothing. To apply the file, use logctl apply."
-            onChange={(event) => read(event.target.files?.[0]).catch(setError)}
-          />
-          <label className="check">
-            <input type="checkbox" checked={includesUnlisted} onChange={(event) => setIncludesUnlisted(event.target.checked)} />
-            Include resources that the file does not list
-          </label>
-          {upload && <Drift {...upload} includesUnlisted={includesUnlisted} />}
-        </div>
-      </Card>
+      <div className="stack">
+        <Field
+          label="File to compare"
+          type="file"
+          accept=".yaml,.yml,.json"
+          hint="The comparison changes nothing. To apply the file, use logctl apply."
+          onChange={(event) => read(event.target.files?.[0]).catch(setError)}
+        />
+        <label className="check">
+          <input type="checkbox" checked={includesUnlisted} onChange={(event) => setIncludesUnlisted(event.target.checked)} />
+          Include resources that the file does not list
+        </label>
+        {upload && <Drift {...upload} includesUnlisted={includesUnlisted} />}
+      </div>
     </Page>
   );
 }
