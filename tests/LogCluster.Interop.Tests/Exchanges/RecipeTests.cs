@@ -3,8 +3,8 @@ using LogCluster.Testing;
 namespace LogCluster.Interop.Exchanges;
 
 /// <summary>
-/// Runs the recipes of docs/develop/exchanges.md. They wait for a number of messages, not for a time. A message that must not arrive is sent
-/// before one that must, so it would show in the output.
+/// Runs the recipes of docs/develop/exchanges.md. They wait for a number of messages, not for a time. A message that must not arrive is
+/// sent before one that must, so it would show in the output.
 /// </summary>
 public sealed class RecipeTests
 {
