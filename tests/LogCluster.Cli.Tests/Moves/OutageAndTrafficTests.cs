@@ -34,7 +34,7 @@ public sealed class OutageAndTrafficTests
             AllowsUncleanElection = isUnclean,
         };
         var nodes = Enumerable.Range(1, 5).ToList();
-        var state = new ClusterState(
+        var state = new ReplicationState(
             nodes.ConvertAll(id => new BrokerPlace(id, "", true)),
             [partition],
             nodes.ConvertAll(id => new VoterAtStop(new(id), true))

@@ -47,7 +47,7 @@ public sealed record ClusterFacts(
         var health = await HealthReport.RunAsync(admin, diskPercentMax: 100, cancellation);
         var hasRacks = brokers.Exists(broker => broker.HasRack);
         var concentrated = hasRacks ? RackSpread.FindConcentrated((await LayoutReader.ReadAsync(admin)).Layout) : [];
-        var outages = await ClusterState.TryReadAsync(admin) is { } state ? new Rehearsal(state).TryEach() : null;
+        var outages = await ReplicationState.TryReadAsync(admin) is { } state ? new Rehearsal(state).TryEach() : null;
         return new(
             [.. health.Where(check => !check.IsHealthy).Select(check => check.Area)],
             (await admin.Cluster.Quorum.TryDescribeAsync())?.Partition.CurrentVoters.Count ?? 0,

@@ -11,7 +11,7 @@ internal static class StopCheck
 {
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, NodeId node)
     {
-        if (await ClusterState.TryReadAsync(admin) is not { } state)
+        if (await ReplicationState.TryReadAsync(admin) is not { } state)
             return (null, [new Finding.NoTakeover()]);
         if (!state.Brokers.Any(broker => broker.Id == node.Value) && !state.Voters.Any(voter => voter.Id == node))
             throw new AdminException($"Node {node} is not part of the cluster.");

@@ -13,7 +13,7 @@ public static class MoveRisks
             return [];
         var names = changed.Keys.Select(id => id.Topic).Distinct(StringComparer.Ordinal);
         var topics = (await admin.Cluster.DescribeAsync(names, withHidden: true)).Topics.Values;
-        var state = await ClusterState.WithSettingsAsync(
+        var state = await ReplicationState.WithSettingsAsync(
             admin,
             topics,
             [.. layout.Brokers.Select(one => one with { IsInService = true })],
@@ -32,7 +32,7 @@ public static class MoveRisks
             var partitions =
                 from partition in state.Partitions
                 where changed.ContainsKey(partition.Id)
-                let replicas = ClusterState.IdsOf(replicasOf(changed[partition.Id]))
+                let replicas = ReplicationState.IdsOf(replicasOf(changed[partition.Id]))
                 select partition with
                 {
                     Leader = replicas[0],

@@ -31,7 +31,7 @@ public sealed record OutageEffects(OutageReport Report, IReadOnlyList<Dependent>
 
     private static async Task<List<Dependent>> FindDependentsAsync(
         AdminClient admin,
-        ClusterState state,
+        ReplicationState state,
         OutageReport report,
         CancellationToken cancellation
     )

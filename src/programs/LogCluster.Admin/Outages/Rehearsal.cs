@@ -13,7 +13,7 @@ public sealed class Rehearsal
     private readonly HashSet<NodeId> _inService;
     private readonly OutageImpact[] _currentImpacts;
 
-    public Rehearsal(ClusterState state)
+    public Rehearsal(ReplicationState state)
     {
         State = state;
         _inService = [.. state.Brokers.Where(broker => broker.IsInService).Select(broker => new NodeId(broker.Id))];
@@ -24,7 +24,7 @@ public sealed class Rehearsal
         _currentImpacts = [.. state.Partitions.Select(partition => current.Predict(partition).Impact)];
     }
 
-    public ClusterState State { get; }
+    public ReplicationState State { get; }
 
     /// <summary>The number of partitions that already reject writes or have no leader.</summary>
     public int StoppedCount => _currentImpacts.Count(impact => impact != OutageImpact.None);
@@ -47,7 +47,7 @@ public sealed class Rehearsal
         const string Requirement = "A rehearsal requires DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics.";
         if ((await admin.Cluster.CallAnyAsync(RpcCalls.DescribeVisibility, new())).Response is { Topics: false } or { Cluster: false })
             throw new AdminException(Requirement) { Error = ErrorCode.TopicAuthorizationFailed };
-        var state = await ClusterState.TryReadAsync(admin)
+        var state = await ReplicationState.TryReadAsync(admin)
             ?? throw new AdminException("The cluster has no active controller, so no partition could fail over.");
         if (state.Unreadable is [_, ..])
             throw new AdminException($"Cannot read the settings of {Excerpt.OfNames(state.Unreadable)}. {Requirement}");
@@ -101,7 +101,7 @@ public sealed class Rehearsal
         var inRacks = State
             .Brokers.Where(broker => scenario.Racks.Contains(broker.Rack, StringComparer.Ordinal))
             .Select(broker => broker.Id);
-        HashSet<NodeId> stopped = [.. ClusterState.IdsOf([.. scenario.Nodes, .. scenario.LostDisks, .. inRacks])];
+        HashSet<NodeId> stopped = [.. ReplicationState.IdsOf([.. scenario.Nodes, .. scenario.LostDisks, .. inRacks])];
         var votersLeft = State.Voters.Count(voter => voter.KeepsUp && !stopped.Contains(voter.Id));
         var outage = new Outage(one => stopped.Contains(one) || !_inService.Contains(one))
         {

@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Outages;
 
 /// <summary>The nodes and partitions on which an outage is rehearsed. Immutable.</summary>
 /// <param name="Voters">The controller quorum; empty if the cluster has none, as with ZooKeeper.</param>
-public sealed record ClusterState(
+public sealed record ReplicationState(
     IReadOnlyList<BrokerPlace> Brokers,
     IReadOnlyList<PartitionLayout> Partitions,
     IReadOnlyList<VoterAtStop> Voters
@@ -22,7 +22,7 @@ public sealed record ClusterState(
     public IReadOnlyList<string> Unreadable { get; init; } = [];
 
     /// <summary>Reads the state of any Kafka-compatible cluster; null if it has no active controller.</summary>
-    public static async Task<ClusterState?> TryReadAsync(AdminClient admin)
+    public static async Task<ReplicationState?> TryReadAsync(AdminClient admin)
     {
         var quorum = await admin.Cluster.Quorum.TryDescribeAsync();
         if (quorum is null && admin.Cluster.Gaps.HasNoController)
@@ -32,7 +32,7 @@ public sealed record ClusterState(
         return await WithSettingsAsync(admin, topics.Values, [.. brokers.Select(BrokerPlace.Of)], VotersOf(quorum));
     }
 
-    internal static async Task<ClusterState> WithSettingsAsync(
+    internal static async Task<ReplicationState> WithSettingsAsync(
         AdminClient admin,
         IReadOnlyCollection<TopicInfo> topics,
         IReadOnlyList<BrokerPlace> brokers,
