@@ -8,7 +8,7 @@ const RESULTS_MAX = 30;
 const WEIGHT = { heading: 5, pageTitle: 1.5, synonym: 0.7, wordPair: 0.35, headingCoverage: 0.4, reference: 0.7, samePage: 0.9 };
 const SATURATION = 1.6;
 const LENGTH_PENALTY = 0.6;
-const REFERENCE = /reference\/(?!errors)|-compared/;
+const REFERENCE = /reference\/(?!errors|differences)/;
 // The stemmer would confuse these words with "limit" and "live".
 const UNSTEMMED = new Set(["limitations", "liveness"]);
 const FILLER = new Set(
