@@ -100,7 +100,8 @@ public sealed class ConnectionActivity(TimeProvider time)
                 (now.SentBytes - then.SentBytes) / seconds,
                 (now.RequestCount - then.RequestCount) / seconds,
                 (now.ErrorCount - then.ErrorCount) / seconds,
-                (now.ThrottledMs - then.ThrottledMs) / seconds / 1_000
+                // A pause counts when it begins, so it can extend beyond the interval.
+                Math.Min(1, (now.ThrottledMs - then.ThrottledMs) / seconds / 1_000)
             );
         }
     }

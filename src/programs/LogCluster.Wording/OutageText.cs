@@ -64,8 +64,8 @@ public static class OutageText
         };
 
     private static string Of(SurvivorLoad load) =>
-        $"leads {Plural.Of(load.After.PartitionCount, "partition")} with {Units.Size(load.After.BytesPerSecond)}/s; "
-        + $"now {load.Before.PartitionCount} with {Units.Size(load.Before.BytesPerSecond)}/s";
+        $"would lead {Plural.Of(load.After.PartitionCount, "partition")} with {Units.Size(load.After.BytesPerSecond)}/s; "
+        + $"currently {load.Before.PartitionCount} with {Units.Size(load.Before.BytesPerSecond)}/s (15-minute average)";
 }
 
 /// <summary>The effect of an outage on one resource.</summary>

@@ -90,6 +90,9 @@ public static class WarningText
             PlanWarning.ClientsDisconnected w =>
                 $"This closes {Plural.Of(w.ConnectionCount, "connection")}. Unacknowledged messages are delivered again. "
                     + "Most clients reconnect, so set a quota to limit a client permanently.",
+            PlanWarning.QuotaMissesClient w =>
+                $"This quota does not limit the connected client {w.Name}, because that name is not its client id. "
+                    + $"Set a quota for user/{w.User}, or for client-id/{w.QuotaClientId}, which all clients of its protocol share.",
             PlanWarning.RetentionResumed =>
                 "Records beyond the retention limits, and messages whose TTL has expired, are deleted immediately. "
                     + "Let the consumers catch up first.",

@@ -36,6 +36,14 @@ public sealed class RehearsalTests
         var offline = problems[0].GetProperty("partitions").EnumerateArray().Single().GetInt32();
 
         await cluster.Nodes[0].KillAsync();
+        // The dead voter does not count, although it was caught up a moment ago.
+        await Wait.UntilAsync(async () =>
+        {
+            var result = await logctl.RunAsync("rehearse --stop 2");
+            var isNoticed = result.Errors.Contains("stay out of service: 1", StringComparison.Ordinal);
+            Assert.True(!isNoticed || result.Output.Contains("no majority", StringComparison.Ordinal), result.Output);
+            return isNoticed;
+        });
         await Wait.UntilAsync(async () =>
             (await logctl.RunAsync("topics describe --unavailable -o jsonl"))
                 .Objects.Select(one => $"{one.GetProperty("topic")}-{one.GetProperty("partition")}")
@@ -43,6 +51,6 @@ public sealed class RehearsalTests
         );
         await logctl.LinesAsync("produce safe", "a\nb\nc");
         Assert.NotEqual(0, (await logctl.RunAsync("produce strict --timeout 2s", "a")).ExitCode);
-        (await logctl.RunAsync("rehearse --stop 2")).Failed(1, "stay out of service: 1");
+        Assert.Contains("Brokers out of service: 1.", (await logctl.RunAsync("rebalance")).Errors, StringComparison.Ordinal);
     }
 }

@@ -37,6 +37,17 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
     }
 
     [Fact]
+    public async Task A_quota_for_a_connection_name_warns_that_it_misses_the_client()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri, factory => factory.ClientProvidedName = "mailer");
+        await UntilAsync("mailer", "clients list --client mailer", "client");
+
+        var (_, _, errors) = await Logctl("quotas set client-id/mailer --produce 10KB --dry-run").TryAsync();
+
+        Assert.Contains("or for client-id/amqp", errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Verdicts_know_consumers_that_are_no_members_and_queues_that_only_delay()
     {
         await using var client = await AmqpClient.ConnectAsync(node.Uri);

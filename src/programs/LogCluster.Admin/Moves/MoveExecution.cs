@@ -36,14 +36,16 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
     {
         var waiting = new Queue<ReplicaMove>(moves);
         var own = moves.Select(move => move.Partition.Id).Concat(resumed).ToHashSet();
+        var (done, movingCount) = (0, 0);
 
-        for (var done = 0; done < own.Count; )
+        while (done < own.Count)
         {
             try
             {
-                var underWay = await admin.Reassignments.ListAsync();
+                // A cancellation must not wait for a slow request, or the caller would exit without reporting the running moves.
+                var underWay = await admin.Reassignments.ListAsync().WaitAsync(cancellation);
                 _respondedAt = admin.Cluster.Time.GetTimestamp();
-                var movingCount = underWay.Count(move => own.Contains(move.Partition));
+                movingCount = underWay.Count(move => own.Contains(move.Partition));
 
                 done = own.Count - waiting.Count - movingCount;
                 onProgress(done, own.Count);
@@ -53,17 +55,22 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
                 _hasBegun |= movingCount + done > 0;
                 var isOverdue = _hasBegun && admin.Cluster.Time.GetElapsedTime(_started) > timeout;
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
-                {
-                    throw new AdminException(
-                        $"Partitions moved: {done} of {own.Count}, with {movingCount} still in progress.",
-                        AdminFault.MovesUnfinished
-                    );
-                }
+                    throw Unfinished();
 
                 if (waiting.Count > 0 && movingCount <= UnderWayMax / 2)
-                    await BeginAsync(waiting, UnderWayMax - movingCount, underWay);
+                {
+                    var count = Math.Min(waiting.Count, UnderWayMax - movingCount);
+                    movingCount += count;
+                    await BeginAsync(waiting, count, underWay).WaitAsync(cancellation);
+                }
                 else if (done < own.Count)
+                {
                     await Task.Delay(PollInterval, admin.Cluster.Time, CancellationToken.None);
+                }
+            }
+            catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+            {
+                throw Unfinished();
             }
             catch (Exception e)
                 when (e is IOException or NoBrokerException && admin.Cluster.Time.GetElapsedTime(_respondedAt) < admin.Cluster.Timeout)
@@ -75,6 +82,9 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
 
         foreach (var some in moves.Select(move => move.Partition.Id).Chunk(UnderWayMax))
             await admin.Reassignments.ElectLeadersAsync(some);
+
+        AdminException Unfinished() =>
+            new($"Partitions moved: {done} of {own.Count}, with {movingCount} still in progress.", AdminFault.MovesUnfinished);
     }
 
     /// <summary>Throws if a target broker stays out of service, because its reassignments would never complete.</summary>

@@ -27,7 +27,7 @@ public sealed record ClientSurvey(IReadOnlyList<(int Broker, ClientConnection Co
         {
             var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.ListClients, new());
             if (result.Code == ErrorCode.UnsupportedVersion)
-                throw new AdminException($"Broker {broker} does not report its clients. This requires LogCluster 0.13 on all brokers.");
+                throw new AdminException($"Broker {broker} does not report its clients. It runs Kafka or an older LogCluster.");
             result.Code.ThrowIfError($"The clients of broker {broker}", result.Error?.Message);
             return (broker.Value, result.Response!);
         }

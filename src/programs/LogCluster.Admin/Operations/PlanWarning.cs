@@ -133,6 +133,9 @@ public abstract record PlanWarning
     /// <summary>Clients lose their connections, and usually reconnect.</summary>
     public sealed record ClientsDisconnected(int ConnectionCount) : PlanWarning;
 
+    /// <summary>A quota's client id is only the name of a connected client, whose quotas use <paramref name="QuotaClientId"/>.</summary>
+    public sealed record QuotaMissesClient(string Name, string User, string QuotaClientId) : PlanWarning;
+
     public sealed record RetentionResumed : PlanWarning;
 
     /// <summary>A limit of an AMQP policy removes messages from queues.</summary>

@@ -1,4 +1,6 @@
 using System.Globalization;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
 using LogCluster.Core.Security;
 
 namespace LogCluster.Admin.Operations;
@@ -16,7 +18,7 @@ public sealed class QuotaChange(AdminClient admin, QuotaEntity entity)
         }
 
         var current = (await admin.Quotas.ListAsync()).Where(quota => quota.Entity == entity).ToList();
-        return await ChangePlan.ValidateAsync(
+        var plan = await ChangePlan.ValidateAsync(
             [
                 .. rates.Select(change => new Difference(
                     $"{change.Key} of {entity}",
@@ -26,6 +28,31 @@ public sealed class QuotaChange(AdminClient admin, QuotaEntity entity)
             ],
             validateOnly => admin.Quotas.ChangeAsync(entity, rates, validateOnly)
         );
+        return rates.Any(change => change.Rate is not null) ? plan with { Warnings = await FindMissedClientsAsync() } : plan;
+    }
+
+    /// <summary>Client lists also show the names of AMQP and RocketMQ clients, but a quota does not select by those.</summary>
+    private async Task<List<PlanWarning>> FindMissedClientsAsync()
+    {
+        if (entity.ClientId is not { Length: > 0 } name)
+            return [];
+        try
+        {
+            var survey = await ClientSurvey.ReadAsync(admin.Cluster, new(Client: name));
+            return
+            [
+                .. survey
+                    .ByClient()
+                    .Where(client => client.QuotaClientId != name)
+                    .Select(client => new PlanWarning.QuotaMissesClient(name, client.User, client.QuotaClientId))
+                    .Distinct(),
+            ];
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            // Kafka has no client list, and an overloaded broker must not prevent the quota that relieves it.
+            return [];
+        }
     }
 
     private static string? TextOf(double? rate) => rate?.ToString("#,0.###", CultureInfo.InvariantCulture);

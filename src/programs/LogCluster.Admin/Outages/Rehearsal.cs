@@ -102,7 +102,9 @@ public sealed class Rehearsal
             .Brokers.Where(broker => scenario.Racks.Contains(broker.Rack, StringComparer.Ordinal))
             .Select(broker => broker.Id);
         HashSet<NodeId> stopped = [.. ReplicationState.IdsOf([.. scenario.Nodes, .. scenario.LostDisks, .. inRacks])];
-        var votersLeft = State.Voters.Count(voter => voter.KeepsUp && !stopped.Contains(voter.Id));
+        // A voter that has just died still appears caught up, but its broker no longer responds.
+        var down = ReplicationState.IdsOf(State.Brokers.Where(broker => !broker.IsInService).Select(broker => broker.Id));
+        var votersLeft = State.Voters.Count(voter => voter.KeepsUp && !stopped.Contains(voter.Id) && !down.Contains(voter.Id));
         var outage = new Outage(one => stopped.Contains(one) || !_inService.Contains(one))
         {
             HasLostDisk = one => scenario.LostDisks.Contains(one.Value),

@@ -63,7 +63,7 @@ internal sealed class LoginOptions
             mayPrompt && !Console.IsInputRedirected
                 ? NewPassword.ReadHidden($"Password for {user}: ")
                 : throw new WrongCommandLineException(
-                    $"--user accepts only a user name. For the password, use --password-file or {PasswordVariable}."
+                    $"--user names the user that logctl authenticates as. Provide its password with --password-file or {PasswordVariable}."
                 );
         return _login = new(mechanism, user, password);
     }

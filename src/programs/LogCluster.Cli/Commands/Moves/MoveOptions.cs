@@ -56,6 +56,8 @@ internal sealed class MoveOptions
         else
             ShowBrokers(context, layout, moves);
         context.Warn(await MoveRisks.PlanWarningsAsync(context.Admin, layout, moves));
+        if (layout.Brokers.Where(broker => !broker.IsInService).Select(broker => broker.Id).ToList() is [_, ..] down)
+            CommandContext.Errors.WriteLine($"Brokers out of service: {string.Join(", ", down)}. The plan counts preferred leaders.");
         if (movingCount > 0)
             CommandContext.Errors.WriteLine($"Already moving: {Plural.Of(movingCount, "partition")}.");
         var copied = moves.Count(move => move.Adding.Any());

@@ -52,6 +52,7 @@ internal static class QuotasCommand
             var plan = await new QuotaChange(context.Admin, entity).PlanAsync(changes);
             if (!context.IsDryRun)
                 await plan.ApplyAsync();
+            context.Warn(plan.Warnings);
             using var rows = context.Rows("entity", "quota", "rate");
             foreach (var (key, rate) in changes)
                 rows.Write($"{entity}", key, Show(key, rate));
