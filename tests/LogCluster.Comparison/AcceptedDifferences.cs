@@ -81,6 +81,8 @@ internal static class AcceptedDifferences
         new(ApiKey.CreateTopics, "", "flush.policy]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "key.partitioner]", OwnConfig),
         new(ApiKey.CreateTopics, "", "key.partitioner]", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "rocketmq.message.type]", OwnConfig),
+        new(ApiKey.CreateTopics, "", "rocketmq.message.type]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[schema.", OwnConfig),
         new(ApiKey.CreateTopics, "", "schema.validation.", OwnConfig),
         new(ApiKey.CreateTopics, "", "Configs.Count", OwnConfig),

@@ -29,6 +29,7 @@ public sealed class MirroredKeysTests
                 "max.decompressed.message.bytes",
                 "remote.copy.lag.bytes",
                 "remote.copy.lag.ms",
+                "rocketmq.message.type",
                 "schema.validation.key",
                 "schema.validation.subjects",
                 "schema.validation.value",

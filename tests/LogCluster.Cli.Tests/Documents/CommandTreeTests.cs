@@ -9,7 +9,7 @@ public sealed partial class CommandTreeTests
 {
     /// <summary>The last words of the commands that only read.</summary>
     private const string Readers =
-        "list describe analyze moves consume search trace diagnose lag peek history export show diff pending "
+        "list describe analyze moves consume search trace diagnose lag peek rehearse history export show diff pending "
         + "consumers connections links subscriptions find-hanging health console logdirs check dump status verify bundle completion";
 
     /// <summary>The last words of the commands that create or configure something, and therefore apply immediately.</summary>

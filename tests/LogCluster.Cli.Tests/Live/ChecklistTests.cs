@@ -80,7 +80,9 @@ public sealed class ChecklistTests
         await logctl.LinesAsync("topics create TOPIC --replicas 1 --config min.insync.replicas=1");
         var failed = await Wait.ForAsync(() => logctl.RunAsync($"{Check},health,backup -o jsonl"), result => result.ExitCode == 1);
         var remedies = failed.Objects.Select(row => row.GetProperty("remedy").GetString()).OfType<string>().ToList();
-        Assert.Equal(2, remedies.Count);
+        Assert.Equal(3, remedies.Count);
+        // The rehearsal only shows details, so it is no remedy to run.
+        Assert.Equal(1, remedies.RemoveAll(remedy => remedy.Contains("logctl rehearse", StringComparison.Ordinal)));
         foreach (var remedy in remedies)
             await logctl.LinesAsync(remedy.Split("logctl ")[1]);
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
