@@ -25,7 +25,7 @@ groups:
 
       - alert: LogClusterOutageRisk
         expr: max by (job, outage) (logcluster_partitions_at_risk) > 0
-        for: 1h
+        for: 60m
         labels:
           severity: warning
         annotations:
