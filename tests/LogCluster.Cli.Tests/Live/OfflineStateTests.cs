@@ -57,6 +57,7 @@ public sealed class OfflineStateTests
         ["txn find-hanging", "some partitions have no leader"],
         ["health", "__consumer_offsets"],
         ["cluster describe"],
+        ["clients list"],
         ["cluster logdirs"],
         ["backup status", "no backup"],
         ["migrate check", NoGroups],
@@ -86,6 +87,7 @@ public sealed class OfflineStateTests
     /// </summary>
     private static readonly string[] UntriedPages =
     [
+        "/api/clients/closing",
         "/api/connections/closing",
         "/api/queue/messages",
         "/api/queue/emptying",
