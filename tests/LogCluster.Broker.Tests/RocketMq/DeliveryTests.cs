@@ -71,7 +71,6 @@ public sealed class DeliveryTests : IDisposable
     [Theory]
     [InlineData("'consumeBroadcastEnable':false,'consumeFromMinEnable':false,'groupRetryPolicy':{'type':'CUSTOMIZED'}", "")]
     [InlineData("'consumeBroadcastEnable':true,'groupRetryPolicy':null", "")]
-    [InlineData("'consumeBroadcastEnable':false,'consumeFromMinEnable':true", "consumeBroadcastEnable")]
     [InlineData("'groupRetryPolicy':{'type':'EXPONENTIAL'}", "groupRetryPolicy")]
     [InlineData("'groupRetryPolicy':{'type':'CUSTOMIZED','customizedRetryPolicy':{'next':[1000]}}", "groupRetryPolicy")]
     [InlineData("'consumeTimeoutMinute':15,'brokerId':0,'notifyConsumerIdsChangedEnable':true,'consumeMessageOrderly':false", "")]
@@ -86,6 +85,19 @@ public sealed class DeliveryTests : IDisposable
                 .CallAsync((RequestCode)200, "", $"{{'groupName':'g',{settings}}}".Replace('\'', '"'))
                 .ExpectAsync(rejected == "" ? ResponseCode.Success : ResponseCode.NotSupported, rejected)
         );
+
+    [Fact]
+    public void A_broadcasting_consumer_pulls_only_while_its_group_allows_it() =>
+        _broker.RunRocketMq(async client =>
+        {
+            const string Member = """{"clientID":"c","consumerDataSet":[{"groupName":"g","messageModel":"BROADCASTING"}]}""";
+            await client.SendAsync("t", "m");
+            await client.CallAsync((RequestCode)200, "", """{"groupName":"g","consumeBroadcastEnable":false}""").ExpectAsync();
+            await client.CallAsync(RequestCode.Heartbeat, "", Member).ExpectAsync();
+            await client.PullAsync("g", "t", 0).ExpectAsync(ResponseCode.NoPermission, "rocketmq.broadcast.enable");
+            await client.CallAsync((RequestCode)200, "", """{"groupName":"g","consumeBroadcastEnable":true}""").ExpectAsync();
+            Assert.Equal(["m"], BodiesOf(await client.PullAsync("g", "t", 0)));
+        });
 
     [Fact]
     public void A_group_stores_the_settings_of_its_gRPC_consumers() =>

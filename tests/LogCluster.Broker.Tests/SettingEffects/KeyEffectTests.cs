@@ -129,7 +129,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/RocketMq/RocketMqRequests.cs", ["rocketmq.listeners"]),
         ("LogCluster.Broker.Tests/RocketMq/DelayLevelTests.cs", ["rocketmq.delay.levels"]),
-        ("LogCluster.Broker.Tests/RocketMq/DeliveryTests.cs", ["rocketmq.managed"]),
+        ("LogCluster.Broker.Tests/RocketMq/DeliveryTests.cs", ["rocketmq.broadcast.enable", "rocketmq.managed"]),
         ("LogCluster.Broker.Tests/RocketMq/FailedMessageAccessTests.cs", ["rocketmq.source.topics"]),
         (
             "LogCluster.Broker.Tests/RocketMq/RouteTests.cs",

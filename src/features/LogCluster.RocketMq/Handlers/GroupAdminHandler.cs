@@ -34,15 +34,19 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
     /// </summary>
     public async Task<Command> UpdateAsync(Request request)
     {
-        var (name, retriesMax, isOrdered) = request.Command.ReadJson(ReadConfig);
+        var (name, retriesMax, isOrdered, mayBroadcast) = request.Command.ReadJson(ReadConfig);
         var group = request.RequireGroup(GroupAccess.CheckGroupCommit, name);
         var (current, changes) = (SettingsOf(group), new List<SettingChange>());
         if (retriesMax.Length > 0 && retriesMax != $"{current.RocketmqGrpcRetriesMax}")
             changes.Add(new("rocketmq.grpc.retries.max", retriesMax));
         if (isOrdered is { } wanted && wanted != IsOrdered(current))
             changes.Add(new("share.ordering", wanted ? "key" : "none"));
-        if (changes.Count > 0)
+        var changesBroadcasting = mayBroadcast == !current.RocketmqBroadcastEnable;
+        // mqadmin forbids broadcasting by default, and creating a group must not require another permission for that.
+        if (changes.Count > 0 || (changesBroadcasting && (mayBroadcast == true || await ExistsAsync(group))))
             request.Require(AclOperation.AlterConfigs, Resource.Group(group));
+        if (changesBroadcasting)
+            changes.Add(new("rocketmq.broadcast.enable", mayBroadcast == true ? "true" : "false"));
         var creation = new CreateSubscriptionGroup { Group = group, Caller = $"{request.Sender.Caller}" };
         if (!current.RocketmqGrpcGroup)
             await coordinator.CallAsync<SubscriptionGroupList>(group, creation, one => one.ErrorCode);
@@ -156,7 +160,7 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         }
     }
 
-    private static (string Group, string RetriesMax, bool? IsOrdered) ReadConfig(JsonElement json)
+    private static (string Group, string RetriesMax, bool? IsOrdered, bool? MayBroadcast) ReadConfig(JsonElement json)
     {
         foreach (var (name, supported, advice) in FixedSettings)
         {
@@ -166,13 +170,19 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
 
         if (json.Member("groupRetryPolicy") is { } policy && !IsDefaultRetryPolicy(policy))
             throw RemotingException.Unsupported("changing groupRetryPolicy of a group; set delayLevelWhenNextConsume in the listener");
-        // Unless it is told otherwise, mqadmin sends false for both settings. Other tools send true.
         // RocketMQ itself never reads consumeFromMinEnable.
-        if (json.Text("consumeBroadcastEnable") == "false" && json.Text("consumeFromMinEnable") != "false")
-            throw RemotingException.Unsupported("consumeBroadcastEnable=false, because every group may broadcast; set it to true");
-        var orderly = json.Text("consumeMessageOrderly");
-        return (Names.KafkaGroup(json.Text("groupName")), json.Text("retryMaxTimes"), orderly.Length == 0 ? null : orderly == "true");
+        return (
+            Names.KafkaGroup(json.Text("groupName")),
+            json.Text("retryMaxTimes"),
+            FlagOf("consumeMessageOrderly"),
+            FlagOf("consumeBroadcastEnable")
+        );
+
+        bool? FlagOf(string name) => json.Text(name) is { Length: > 0 } text ? text == "true" : null;
     }
+
+    private async Task<bool> ExistsAsync(string group) =>
+        SettingsOf(group).RocketmqGrpcGroup || (await coordinator.InspectAsync(group)).Exists;
 
     private static bool IsOrdered(GroupConfig settings) => settings.ShareOrdering == "key";
 
@@ -186,7 +196,7 @@ internal sealed class GroupAdminHandler(RocketMqContext node, TopicDirectory top
         {
             ["groupName"] = Names.WireGroup(group),
             ["consumeEnable"] = !node.Image.IsHeld(group),
-            ["consumeBroadcastEnable"] = true,
+            ["consumeBroadcastEnable"] = SettingsOf(group).RocketmqBroadcastEnable,
             ["retryQueueNums"] = 1,
             ["retryMaxTimes"] = SettingsOf(group).RocketmqGrpcRetriesMax,
             ["consumeMessageOrderly"] = IsOrdered(SettingsOf(group)),

@@ -51,6 +51,11 @@ internal sealed class PullHandler(
         if (group.View is null)
             await group.FlushAsync();
         var (revision, member) = (group.Revision, group.MemberOf(request.Client));
+        if (member is { IsBroadcasting: true } && !node.Image.ConfigOfGroup(group.Id, node.Config).RocketmqBroadcastEnable)
+            throw new RemotingException(
+                ResponseCode.NoPermission,
+                $"The group {group.Id} forbids broadcasting. Set its rocketmq.broadcast.enable, or run mqadmin updateSubGroup -d true."
+            );
         var filter = FilterOf(header, group, member, queue);
         var others = SharesQueues(header, member, queue) ? group.ShareFilter(request.Client, filter) : [];
         request.Reserve(
