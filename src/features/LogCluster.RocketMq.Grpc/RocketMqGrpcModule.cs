@@ -1,3 +1,4 @@
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine;
 using LogCluster.Http;
 using LogCluster.Node.Modules;
@@ -26,14 +27,18 @@ public sealed class RocketMqGrpcModule : INodeModule
 
     public void Install(ModuleHost host)
     {
-        var part = host.Parts.Add(new GrpcPart(host));
+        // Every message of a request or a delivery passes through this pool, so it is as large as both of their pools.
+        var buffers = new MemoryBudget("gRPC buffers", host.Budgets.HeapBytes / 6);
+        if (host.Node.Config.RocketmqGrpcListeners is [_, ..])
+            host.Budgets.Add(buffers);
+        var part = host.Parts.Add(new GrpcPart(host, buffers));
         host.Services.BrokerCalls.Add(GrpcContext.Carrier, request => new() { IsAccepted = part.Grpc.Links.Receive(request.Frame) });
         host.Listen(Listener, RocketMqContext.ClientId, () => part.Server, part.OnListening);
     }
 }
 
 /// <summary>Wires the protocol. A node builds it only if it has a listener, or serves the clients of another node. Thread-safe.</summary>
-internal sealed class GrpcPart(ModuleHost host) : INodePart
+internal sealed class GrpcPart(ModuleHost host, MemoryBudget buffers) : INodePart
 {
     private readonly Lock _lock = new();
     private readonly RocketMqPart _remoting = host.Parts.Require<RocketMqPart>();
@@ -61,6 +66,7 @@ internal sealed class GrpcPart(ModuleHost host) : INodePart
         var grpc = new GrpcContext(host, _remoting.Protocol.Node);
         new LeaderLeases(_queues.Leases).Register(grpc);
         new CoordinatorMembers(grpc, _queues).Register();
+        new RecentDecisions(grpc).Register();
         return grpc;
     }
 
@@ -69,6 +75,7 @@ internal sealed class GrpcPart(ModuleHost host) : INodePart
         var clients = new GrpcClients(Grpc);
         var gate = new CallGate(Grpc, clients);
         return new(
+            buffers,
             services =>
                 services
                     .AddSingleton(BuildApi(clients))
@@ -105,7 +112,7 @@ internal sealed class GrpcPart(ModuleHost host) : INodePart
             grpc,
             routes,
             telemetry,
-            new(node, topics, provisioner, store, transactions),
+            new(grpc, topics, provisioner, store, transactions),
             new(grpc, routes, messages),
             new(grpc, topics, messages)
         );

@@ -1,29 +1,41 @@
+using System.Buffers;
 using System.IO.Pipelines;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 
 namespace LogCluster.Http;
 
 /// <summary>Relays the bytes of one HTTP/2 connection between the node's network layer and Kestrel. Either side may close it.</summary>
-internal sealed class Http2Connection : DefaultConnectionContext, IFrameSession
+internal sealed class Http2Connection : DefaultConnectionContext, IFrameSession, IMemoryPoolFeature
 {
-    /// <summary>Both readers only copy bytes, so they run on the writer's thread.</summary>
-    private static readonly PipeOptions Inline = new(readerScheduler: PipeScheduler.Inline, useSynchronizationContext: false);
+    /// <summary>The estimated memory of Kestrel's state for a connection, with its header compression tables.</summary>
+    private const int OverheadBytes = 32 << 10;
 
     private readonly Connection _connection;
-    private readonly Pipe _input = new(Inline);
-    private readonly Pipe _output = new(Inline);
+    private readonly Http2Memory _memory;
+    private readonly Pipe _input;
+    private readonly Pipe _output;
 
-    public Http2Connection(Connection connection)
+    public Http2Connection(Connection connection, MemoryBudget pool)
     {
-        _connection = connection;
+        (_connection, _memory) = (connection, new(connection, pool));
+        // Both readers only copy bytes, so they run on the writer's thread.
+        var options = new PipeOptions(_memory, readerScheduler: PipeScheduler.Inline, useSynchronizationContext: false);
+        (_input, _output) = (new(options), new(options));
         Transport = new Pipes(_input.Reader, _output.Writer);
         Features.Set(connection);
+        Features.Set(_memory);
+        Features.Set<IMemoryPoolFeature>(this);
+        _memory.Add(OverheadBytes);
         _ = SendAsync();
     }
 
     public static Framing Framing { get; } = new Http2Framing();
+
+    public MemoryPool<byte> MemoryPool => _memory;
 
     public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
     {
@@ -46,6 +58,7 @@ internal sealed class Http2Connection : DefaultConnectionContext, IFrameSession
     {
         await _input.Reader.CompleteAsync();
         await _output.Writer.CompleteAsync();
+        _memory.Dispose();
         await base.DisposeAsync();
     }
 

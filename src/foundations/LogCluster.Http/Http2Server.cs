@@ -5,6 +5,8 @@ using LogCluster.Networking;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -16,11 +18,13 @@ namespace LogCluster.Http;
 /// Kestrel opens no socket, and starts with the first connection. Each request has its <see cref="Connection"/> as a feature, and its
 /// handler must authenticate it. Thread-safe. Disposing stops the server.
 /// </summary>
+/// <param name="pool">The memory pool for Kestrel's connections, streams and buffers.</param>
 /// <param name="addServices">Adds the services that the routes require.</param>
 /// <param name="mapRoutes">Adds the middleware and the routes.</param>
 /// <param name="onOpened">Called for each connection, before its first request.</param>
 /// <param name="report">Receives unexpected failures.</param>
 public sealed class Http2Server(
+    MemoryBudget pool,
     Action<IServiceCollection> addServices,
     Action<WebApplication> mapRoutes,
     Action<Connection> onOpened,
@@ -29,6 +33,9 @@ public sealed class Http2Server(
 {
     private const int StreamsPerConnectionMax = 1_024;
     private const int HeaderBytesMax = 8 << 10;
+
+    /// <summary>The estimated memory of a stream with the largest headers, which Kestrel stores as UTF-16.</summary>
+    private const int StreamBytes = (2 * HeaderBytesMax) + (4 << 10);
 
     private readonly Acceptor _acceptor = new();
     private int _isStarted;
@@ -44,7 +51,7 @@ public sealed class Http2Server(
         if (Interlocked.Exchange(ref _isStarted, 1) == 0)
             _ = Task.Run(RunAsync);
         onOpened(connection);
-        var session = new Http2Connection(connection);
+        var session = new Http2Connection(connection, pool);
         if (!_acceptor.Waiting.Writer.TryWrite(session))
             session.Abort();
         return session;
@@ -58,10 +65,25 @@ public sealed class Http2Server(
         // The node has removed TLS, so Kestrel takes every connection for plaintext.
         kestrel.AllowAlternateSchemes = true;
         kestrel.Limits.MaxRequestHeadersTotalSize = HeaderBytesMax;
+        kestrel.Limits.Http2.MaxRequestHeaderFieldSize = HeaderBytesMax;
         kestrel.Limits.MinRequestBodyDataRate = null;
         kestrel.Limits.Http2.MaxStreamsPerConnection = StreamsPerConnectionMax;
         kestrel.Limits.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(30);
         kestrel.Listen(Acceptor.Nowhere, listener => listener.Protocols = HttpProtocols.Http2);
+    }
+
+    private static async Task ChargeStreamAsync(HttpContext http, RequestDelegate next)
+    {
+        var memory = http.Features.GetRequiredFeature<Http2Memory>();
+        memory.Add(StreamBytes);
+        try
+        {
+            await next(http);
+        }
+        finally
+        {
+            memory.Add(-StreamBytes);
+        }
     }
 
     private async Task RunAsync()
@@ -72,6 +94,7 @@ public sealed class Http2Server(
             builder.WebHost.ConfigureKestrel(Configure);
             addServices(builder.Services.Replace(ServiceDescriptor.Singleton<IConnectionListenerFactory>(_acceptor)));
             await using var app = builder.Build();
+            app.Use(ChargeStreamAsync);
             mapRoutes(app);
             await app.StartAsync();
             await _acceptor.Waiting.Reader.Completion;

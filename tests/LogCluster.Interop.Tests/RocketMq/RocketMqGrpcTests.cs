@@ -104,6 +104,27 @@ public sealed class RocketMqGrpcTests
         await Tour(endpoint, "unauthenticated", tls).RunAsync();
     }
 
+    [Fact]
+    public async Task Stalled_calls_lose_their_connections_and_release_their_memory_on_a_node_with_512_MB()
+    {
+        var (endpoint, httpPort) = (FreeAddresses()[0], Ports.Free());
+        await using var node = BrokerProcess.CreateThrough(
+            ["env", "DOTNET_GCHeapHardLimit=18000000"],
+            $"rocketmq.grpc.listeners=PLAINTEXT://{endpoint}",
+            $"logcluster.http.listener=127.0.0.1:{httpPort}"
+        );
+        await node.StartAgainAsync();
+        await Tour(endpoint, "hoarding").RunAsync();
+        using var http = new HttpClient();
+        await Wait.UntilAsync(async () =>
+            (await http.GetStringAsync(new Uri($"http://127.0.0.1:{httpPort}/metrics"))).Contains(
+                "logcluster_budget_taken_bytes{budget=\"gRPC buffers\"} 0\n",
+                StringComparison.Ordinal
+            )
+        );
+        await Tour(endpoint, "normal").RunAsync();
+    }
+
     private static string[] FreeAddresses() => [.. Enumerable.Range(0, 3).Select(_ => $"127.0.0.1:{Ports.Free()}")];
 
     private static Tool Logctl(BrokerProcess node, string line) =>

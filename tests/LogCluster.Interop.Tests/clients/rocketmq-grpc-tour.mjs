@@ -2,9 +2,10 @@
 // Usage: node rocketmq-grpc-tour.mjs ENDPOINT SCENARIO
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { connect as connectHttp2 } from "node:http2";
 import { createConnection } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { gzipSync } from "node:zlib";
+import { crc32, gzipSync } from "node:zlib";
 import grpc from "@grpc/grpc-js";
 import definition from "rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js";
 import stubs from "rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_grpc_pb.js";
@@ -163,8 +164,12 @@ const scenarios = {
         await producer.send({ topic: name, body: Buffer.from(body) }, transaction);
         return transaction;
       });
-    await (await prepare("rolled back")).rollback();
-    await (await prepare("committed")).commit();
+    const [rolledBack, committed] = [await prepare("rolled back"), await prepare("committed")];
+    await rolledBack.rollback();
+    await assert.rejects(rolledBack.commit(), /was rolled back/);
+    await committed.commit();
+    await committed.commit();
+    await assert.rejects(committed.rollback(), /was committed/);
     await prepare("undecided");
     assert.deepEqual(textsOf(await receive(consumer, 1)), ["committed"]);
     assert.deepEqual(textsOf(await receive(consumer, 1)), ["undecided"]);
@@ -240,6 +245,22 @@ const scenarios = {
   },
 
   // Sends what the client library would reject itself.
+  // Sends the start of many requests, and never the rest.
+  async hoarding() {
+    const sessions = Array.from({ length: 12 }, () => connectHttp2(`http://${endpoint}`).on("error", () => {}));
+    const headers = { ":method": "POST", ":path": "/apache.rocketmq.v2.MessagingService/SendMessage", "x-mq-client-id": "hoarder" };
+    const closed = Promise.any(sessions.map((session) => new Promise((resolve) => session.on("close", resolve))));
+    for (const session of sessions) {
+      for (let count = 0; count < 1_000; count++)
+        session
+          .request(headers)
+          .on("error", () => {})
+          .write(Buffer.alloc(1));
+    }
+    assert.notEqual(await Promise.race([closed, sleep(25_000, "open", { ref: false })]), "open");
+    sessions.forEach((session) => session.destroy());
+  },
+
   async invalid() {
     const stub = new stubs.MessagingServiceClient(endpoint, grpc.credentials.createInsecure());
     const metadata = new grpc.Metadata();
@@ -257,7 +278,10 @@ const scenarios = {
     assert.equal(await sendOne(() => {}), Code.CLIENT_ID_REQUIRED);
     metadata.set("x-mq-client-id", "raw");
     const gzip = (system) => system.setBodyEncoding(definition.Encoding.GZIP);
+    const digest = (system, body) =>
+      system.setBodyDigest(new definition.Digest().setType(definition.DigestType.CRC32).setChecksum(crc32(body).toString(16)));
     const cases = [
+      [Code.MESSAGE_CORRUPTED, (system) => digest(system, "coffee")],
       [Code.ILLEGAL_TOPIC, (_, message) => message.setTopic(resource("a.b"))],
       [Code.ILLEGAL_TOPIC, (_, message) => message.setTopic(resource("%RETRY%billing"))],
       [Code.ILLEGAL_MESSAGE_ID, (_, message) => message.clearSystemProperties()],
@@ -279,7 +303,7 @@ const scenarios = {
     assert.equal(await call("ackMessage", ack), Code.INVALID_RECEIPT_HANDLE);
     // NewLife.RocketMQ names no endpoints.
     assert.equal(await call("queryRoute", new service.QueryRouteRequest().setTopic(resource(name))), Code.OK);
-    assert.equal(await sendOne(gzip, gzipSync("valid")), Code.OK);
+    assert.equal(await sendOne((system) => digest(gzip(system), gzipSync("valid")), gzipSync("valid")), Code.OK);
     const consumer = await clients.simple(name, name);
     await assert.rejects(consumer.receive(1, 13 * 3_600_000), { code: Code.ILLEGAL_INVISIBLE_TIME });
     assert.deepEqual(textsOf(await receive(consumer, 1)), ["valid"]);

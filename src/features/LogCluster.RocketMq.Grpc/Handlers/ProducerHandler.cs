@@ -4,6 +4,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Records;
 using LogCluster.RocketMq.Clients;
 using LogCluster.RocketMq.Grpc.Clients;
+using LogCluster.RocketMq.Grpc.Runtime;
 using LogCluster.RocketMq.Grpc.Wire;
 using LogCluster.RocketMq.Handlers;
 using LogCluster.RocketMq.Messages;
@@ -18,7 +19,7 @@ namespace LogCluster.RocketMq.Grpc.Handlers;
 /// as in RocketMQ's proxy. Thread-safe.
 /// </summary>
 internal sealed class ProducerHandler(
-    RocketMqContext node,
+    GrpcContext grpc,
     TopicDirectory topics,
     TopicProvisioner provisioner,
     MessageStore store,
@@ -34,7 +35,9 @@ internal sealed class ProducerHandler(
     /// <summary>The number of consecutive sends that share a partition, so that concurrent sends share batches.</summary>
     private const int SendsPerPartition = 64;
 
-    private uint _sendCount = (uint)node.NextRandom();
+    private uint _sendCount = (uint)grpc.Node.NextRandom();
+
+    private RocketMqContext Node => grpc.Node;
 
     public async Task<V2.SendMessageResponse> SendAsync(GrpcCall call, V2.SendMessageRequest send)
     {
@@ -50,7 +53,7 @@ internal sealed class ProducerHandler(
         if (messages.Exists(message => message[PropertyNames.MessageGroup] != first[PropertyNames.MessageGroup]))
             throw new StatusException(V2.Code.IllegalMessageGroup, "All messages of a batch must have the same message group.");
         CheckTypes(name, send);
-        node.Metrics.OnReceived(messages.Count);
+        Node.Metrics.OnReceived(messages.Count);
         var partition = PartitionFor(topic, first);
         var entries = messages.ConvertAll(message => new V2.SendResultEntry
         {
@@ -83,9 +86,18 @@ internal sealed class ProducerHandler(
             V2.TransactionResolution.Unspecified => null,
             var other => throw new StatusException(V2.Code.BadRequest, $"The transaction resolution {other} is unknown."),
         };
-        if (action is not null)
-            await transactions.DecideAsync(call.Request, exchange, token, Names.WireTopic(topic), action);
-        return new() { Status = StatusException.Ok };
+        if (action is null)
+            return new() { Status = StatusException.Ok };
+        await transactions.DecideAsync(call.Request, exchange, token, Names.WireTopic(topic), action);
+        var isCommit = end.Resolution == V2.TransactionResolution.Commit;
+        return await RecentDecisions.IsOverruledAsync(grpc, exchange, token, isCommit)
+            ? throw new StatusException(
+                V2.Code.InvalidTransactionId,
+                isCommit
+                    ? $"Cannot commit the transaction {token}, because it was rolled back. Send the message again."
+                    : $"Cannot roll back the transaction {token}, because it was committed, and consumers will receive its message."
+            )
+            : new() { Status = StatusException.Ok };
     }
 
     /// <summary>Cancels a delayed message. It succeeds only if the cancellation is stored before the message is due.</summary>
@@ -99,9 +111,9 @@ internal sealed class ProducerHandler(
             RecordHeader.OfText(QueueHeaders.Action, "cancel"),
             RecordHeader.OfText(QueueHeaders.MessageId, $"{handle}"),
         ];
-        if (node.Clock.DeliveryMs < handle.DueMs)
+        if (Node.Clock.DeliveryMs < handle.DueMs)
             await store.InstructAsync(call.Request, exchange, new(null, null, [.. headers]));
-        return node.Clock.DeliveryMs < handle.DueMs
+        return Node.Clock.DeliveryMs < handle.DueMs
             ? new() { Status = StatusException.Ok, MessageId = handle.MessageId }
             : throw new StatusException(V2.Code.BadRequest, $"The message {handle.MessageId} is already due, and may have been delivered.");
     }
@@ -143,7 +155,7 @@ internal sealed class ProducerHandler(
     private TopicImage? FindExchange(Request request, string topic) =>
         topics.Find(request, topic, AclOperation.Write) is null
             ? throw TopicDirectory.NotFound(topic)
-            : node.Image.RoleOf(topic).DelayTopic;
+            : Node.Image.RoleOf(topic).DelayTopic;
 
     /// <summary>Stores a delayed message or a half message, and adds its handle to the result.</summary>
     private async Task DeferAsync(Request request, TopicImage topic, int partition, Message message, long? dueMs, V2.SendResultEntry result)
@@ -171,6 +183,6 @@ internal sealed class ProducerHandler(
         return Enumerable
             .Range(first, count)
             .Select(index => index % count)
-            .FirstOrDefault(index => node.Cluster.LeaderOf(topic, index) != NodeId.None, first);
+            .FirstOrDefault(index => Node.Cluster.LeaderOf(topic, index) != NodeId.None, first);
     }
 }

@@ -61,6 +61,7 @@ internal sealed class GrpcContext
             Kind<RenewedLeases>(),
             Kind<ListLeaseFilters>(),
             Kind<LeaseFilters>(),
+            Kind<TransactionDecision>(),
         ];
 
         public (sbyte Kind, ReadOnlyMemory<byte> Bytes) Encode(IMessage message) =>

@@ -1,10 +1,8 @@
 using System.Buffers.Binary;
 using System.Collections.Frozen;
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.IO.Compression;
 using System.Net;
-using System.Security.Cryptography;
 using Google.Protobuf;
 using LogCluster.RocketMq.Messages;
 using LogCluster.RocketMq.Wire;
@@ -52,6 +50,7 @@ internal static class MessageMapper
     {
         var system = sent.SystemProperties ?? new();
         CheckType(system);
+        BodyDigests.Verify(system.BodyDigest, sent.Body.Span);
         var message = new Message { Body = BodyOf(sent.Body, system.BodyEncoding, bodyBytesMax, reserve) };
         message.BornMs = Fields.MsOf(system.BornTimestamp) ?? 0;
         var properties = message.Properties;
@@ -93,7 +92,6 @@ internal static class MessageMapper
 
     /// <summary>Converts a stored message, without the fields of one delivery. The result shares its body.</summary>
     /// <param name="topic">The Kafka name of the topic that contains the message.</param>
-    [SuppressMessage("Security", "CA5351", Justification = "A checksum, and the only one that all clients format alike.")]
     public static V2.Message ToConsumer(Message message, string topic)
     {
         var system = new V2.SystemProperties
@@ -101,7 +99,7 @@ internal static class MessageMapper
             MessageId = message[PropertyNames.UniqueKey] ?? "",
             MessageType = V2.MessageType.Normal,
             BodyEncoding = V2.Encoding.Identity,
-            BodyDigest = new() { Type = V2.DigestType.Md5, Checksum = Convert.ToHexString(MD5.HashData(message.Body.Span)) },
+            BodyDigest = BodyDigests.Of(message.Body.Span),
             BornTimestamp = Fields.TimeOf(message.BornMs),
             BornHost = message[BornHost] ?? $"{new IPAddress(BinaryPrimitives.ReverseEndianness((uint)(message.BornHost >>> 32)))}",
             StoreTimestamp = Fields.TimeOf(message.StoredMs),
