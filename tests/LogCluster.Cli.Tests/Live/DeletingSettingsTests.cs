@@ -84,6 +84,12 @@ public sealed class DeletingSettingsTests(LiveBroker live) : IClassFixture<LiveB
 
         const string Cap = "amqp policies set cap --pattern jobs --definition max-length=2";
         (await logctl.RunAsync(Cap)).Failed(1, "max-length removes up to 3 messages from jobs");
+        (await logctl.RunAsync($"{Cap},max-lenght=3 --dry-run")).Failed(1, "invalid key 'max-lenght'");
+        (await logctl.RunAsync("amqp policies set ttl --pattern x --definition message-ttl=soon --dry-run")).Failed(1, "message-ttl");
+        (await logctl.RunAsync("amqp operator-policies set ae --pattern x --definition alternate-exchange=a --dry-run")).Failed(
+            1,
+            "limits"
+        );
         Assert.Empty(await logctl.ColumnsAsync("amqp policies list", "name"));
         await logctl.LinesAsync("amqp policies set full --pattern jobs --priority 1 --definition max-length=2,overflow=reject-publish");
         await logctl.LinesAsync(Cap);

@@ -208,6 +208,7 @@ internal static class ManagementApi
             ("POST", ["bindings", _, "e", _, "q" or "e", _]) => await new BindingCalls(call).AddAsync(EndsOf(call)),
             ("DELETE", ["bindings", _, "e", _, "q" or "e", _, var key]) => await new BindingCalls(call).DeleteAsync(EndsOf(call), key),
             ("PUT", ["policies" or "operator-policies", var host, var name]) => await PoliciesOf(call).SetAsync(host, name, call.Body),
+            ("POST", ["policies" or "operator-policies", var host, var name, "check"]) => PoliciesOf(call).Validate(host, name, call.Body),
             ("DELETE", ["policies" or "operator-policies", var host, var name]) => await PoliciesOf(call).DeleteAsync(host, name),
             ("DELETE", ["connections", var name]) => await new ConnectionCalls(call).CloseAsync(name),
             ("DELETE", ["connections", "username", var user]) => await new ConnectionCalls(call).CloseOfUserAsync(user),

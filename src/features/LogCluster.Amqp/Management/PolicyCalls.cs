@@ -78,6 +78,14 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
         return policy;
     }
 
+    /// <summary>Rejects what <see cref="SetAsync"/> would reject, and changes nothing. Our tools call it for their previews.</summary>
+    public ManagementResponse Validate(string host, string name, JsonInput json)
+    {
+        FindForChange(host, name);
+        Checked(host, name, json);
+        return ManagementResponse.Done;
+    }
+
     public async Task<ManagementResponse> SetAsync(string host, string name, JsonInput json)
     {
         var former = FindForChange(host, name);

@@ -323,17 +323,18 @@ public sealed class ManagementClient(Cluster cluster)
     private async Task<(int Status, JsonNode? Json)> ReadAsync(params string?[] path) =>
         ResultOf(await cluster.CallAnyAsync(RpcCalls.ReadAmqp, new() { Method = "GET", Target = PathOf(path) }));
 
+    /// <summary>Lets a broker validate a PUT request without applying it. Brokers before 0.13.0 cannot, and respond with 405.</summary>
+    internal async Task ValidateAsync(string[] path, JsonObject body)
+    {
+        if (await SendChangeAsync("POST", PathOf([.. path, "check"]), body) is (>= 300 and not 405 and var status, var json))
+            throw RefusalOf(status, json);
+    }
+
     /// <summary>Sends a change request. It never retries on another broker, because the first broker may have applied the change.</summary>
     internal async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null, string query = "")
     {
         var broker = await cluster.AnyAsync();
-        var request = new HttpCall
-        {
-            Method = method,
-            Target = PathOf(path) + query,
-            Body = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
-        };
-        return ResultOf(await cluster.CallAnyAsync(RpcCalls.ChangeAmqp, request)) switch
+        return await SendChangeAsync(method, PathOf(path) + query, body) switch
         {
             (0, _) => throw new AdminException(
                 $"{broker.Address} is too old for this tool to change AMQP resources. Upgrade it, or use the management API."
@@ -341,6 +342,17 @@ public sealed class ManagementClient(Cluster cluster)
             (< 300, var json) => json,
             var (status, json) => throw RefusalOf(status, json),
         };
+    }
+
+    private async Task<(int Status, JsonNode? Json)> SendChangeAsync(string method, string target, JsonObject? body)
+    {
+        var request = new HttpCall
+        {
+            Method = method,
+            Target = target,
+            Body = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
+        };
+        return ResultOf(await cluster.CallAnyAsync(RpcCalls.ChangeAmqp, request));
     }
 }
 

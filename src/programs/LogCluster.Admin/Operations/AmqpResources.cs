@@ -59,7 +59,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
                 $"The tag {unknown} grants nothing. Use {string.Join(", ", KnownTags)}, separated by commas.",
                 AdminFault.ForceRequired
             );
-        return new(before, after)
+        var change = new AmqpChange(before, after)
         {
             Changes =
             [
@@ -69,6 +69,9 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
             ],
             Warnings = [.. await FindLossesAsync(before, after), .. await ForecastAsync(before, after)],
         };
+        if (kind.IsPolicy)
+            await _api.ValidateAsync(PathOf(after), BodyOf(change));
+        return change;
     }
 
     /// <summary>Plans saving a form, which either adds a resource or edits the one that it has shown.</summary>
@@ -144,6 +147,14 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
 
     private Task<JsonNode?> SetAsync(AmqpChange change)
     {
+        // The exchange of a topic permission is named only in the body.
+        return kind == AmqpKind.Bindings
+            ? _api.ChangeAsync("POST", PathOf(change.After), BodyOf(change))
+            : _api.ChangeAsync("PUT", [.. PathOf(change.After).Take(3)], BodyOf(change));
+    }
+
+    private JsonObject BodyOf(AmqpChange change)
+    {
         var (body, limits) = (new JsonObject(), new JsonObject());
         foreach (var field in kind.Fields)
         {
@@ -156,10 +167,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
                 body[field.Name] = text;
         }
         body["limits"] = limits;
-        // The exchange of a topic permission is named only in the body.
-        return kind == AmqpKind.Bindings
-            ? _api.ChangeAsync("POST", PathOf(change.After), body)
-            : _api.ChangeAsync("PUT", [.. PathOf(change.After).Take(3)], body);
+        return body;
     }
 
     /// <summary>Finds a resource by its key fields, and returns it with warnings about what else its deletion removes.</summary>
