@@ -5,6 +5,51 @@ namespace LogCluster.Cli.Tests.Live;
 /// <summary><c>logctl rehearse</c> predicts what killing real processes does.</summary>
 public sealed class RehearsalTests
 {
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(2, 2)]
+    public async Task A_rehearsal_matches_real_kills_on_a_random_layout(int seed, int killCount)
+    {
+        var random = new Random(seed);
+        int[] Shuffled() => [.. Enumerable.Range(1, 5).OrderBy(_ => random.Next())];
+        await using var cluster = await BrokerCluster.StartAsync(5);
+        var nodes = Shuffled();
+        var (killed, survivor) = (nodes[..killCount], cluster.Nodes[nodes[^1] - 1]);
+        var logctl = new Logctl(survivor.Bootstrap);
+        await logctl.LinesAsync("health --wait 1m --disk-full 100");
+        var topics = Enumerable.Range(0, 16).Select(index => $"t{index}").ToList();
+        foreach (var topic in topics)
+        {
+            var replicas = Shuffled()[..random.Next(1, 5)];
+            var minInSync = random.Next(1, replicas.Length + 1);
+            await logctl.LinesAsync(
+                $"topics create {topic} --assignment {string.Join(':', replicas)} --config min.insync.replicas={minInSync}"
+            );
+        }
+
+        await BrokerCluster.InSyncAsync(survivor);
+        var predicted = (await logctl.RunAsync($"rehearse --stop {string.Join(',', killed)} -o jsonl"))
+            .EndedWith(1)
+            .Objects.Where(line => $"{line.GetProperty("state")}" == "problem")
+            .ToDictionary(line => $"{line.GetProperty("name")}", line => $"{line.GetProperty("effect")}", StringComparer.Ordinal);
+        Assert.InRange(predicted.Count, 2, topics.Count - 2);
+
+        await Task.WhenAll(killed.Select(id => cluster.Nodes[id - 1].KillAsync()));
+        var offline = topics
+            .Where(topic => predicted.GetValueOrDefault(topic, "").StartsWith("no reads", StringComparison.Ordinal))
+            .Order(StringComparer.Ordinal);
+        await Wait.UntilAsync(async () =>
+            (await logctl.RunAsync("topics describe --unavailable -o jsonl"))
+                .Objects.Select(one => $"{one.GetProperty("topic")}")
+                .Order(StringComparer.Ordinal)
+                .SequenceEqual(offline, StringComparer.Ordinal)
+        );
+        foreach (var topic in topics.Except(predicted.Keys, StringComparer.Ordinal))
+            await logctl.LinesAsync($"produce {topic}", "a");
+        var rejected = await Task.WhenAll(predicted.Keys.Select(topic => logctl.RunAsync($"produce {topic} --timeout 3s", "a")));
+        Assert.All(rejected, result => result.EndedWith(1));
+    }
+
     [Fact]
     public async Task The_rehearsal_of_a_rack_matches_its_outage()
     {

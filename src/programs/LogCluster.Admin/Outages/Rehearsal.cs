@@ -4,12 +4,11 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Outages;
 
 /// <summary>
-/// Predicts what an outage would stop, in addition to the nodes that are already down. A prediction examines only the partitions on the
-/// stopped nodes, so trying every node costs as much as a few passes over all partitions. It changes nothing. Thread-safe.
+/// Predicts what an outage would stop, in addition to the nodes that are already down. One pass over the partitions predicts any number
+/// of outages, because each partition is tried only in those that stop one of its replicas. It changes nothing. Thread-safe.
 /// </summary>
 public sealed class Rehearsal
 {
-    private readonly ILookup<NodeId, int> _partitionsByNode;
     private readonly HashSet<NodeId> _inService;
     private readonly OutageImpact[] _currentImpacts;
 
@@ -17,9 +16,6 @@ public sealed class Rehearsal
     {
         State = state;
         _inService = [.. state.Brokers.Where(broker => broker.IsInService).Select(broker => new NodeId(broker.Id))];
-        _partitionsByNode = state
-            .Partitions.SelectMany((partition, index) => partition.Replicas.Select(node => (Node: node, Index: index)))
-            .ToLookup(replica => replica.Node, replica => replica.Index);
         var current = new Outage(node => !_inService.Contains(node));
         _currentImpacts = [.. state.Partitions.Select(partition => current.Predict(partition).Impact)];
     }
@@ -41,6 +37,8 @@ public sealed class Rehearsal
             .Distinct(StringComparer.Ordinal)
             .Order(StringComparer.Ordinal);
 
+    private IEnumerable<OutageScenario> RackOutages => Racks.Count() > 1 ? Racks.Select(rack => new OutageScenario([], [rack], [])) : [];
+
     /// <summary>Reads the cluster. Throws <see cref="AdminException"/> if the user sees only a part, which would hide risks.</summary>
     public static async Task<Rehearsal> ReadAsync(AdminClient admin)
     {
@@ -57,21 +55,12 @@ public sealed class Rehearsal
     }
 
     /// <summary>Tries the outage of each node, and of each rack if there are several.</summary>
-    public List<OutageReport> TryEach() => [.. Nodes.Select(node => Try(new([node], [], []))), .. TryEachRack()];
+    public List<OutageReport> TryEach() => TryAll([.. Nodes.Select(node => new OutageScenario([node], [], [])), .. RackOutages]);
 
-    public IEnumerable<OutageReport> TryEachRack() => Racks.Count() > 1 ? Racks.Select(rack => Try(new([], [rack], []))) : [];
+    public IEnumerable<OutageReport> TryEachRack() => TryAll([.. RackOutages]);
 
     /// <summary>Predicts one outage. Throws <see cref="AdminException"/> for an unknown node or rack.</summary>
-    public OutageReport Try(OutageScenario scenario)
-    {
-        var (outage, stopped, votersLeft) = Resolve(scenario);
-        var harmed =
-            from index in stopped.SelectMany(node => _partitionsByNode[node]).Distinct().Order()
-            let impact = outage.Predict(State.Partitions[index]).Impact
-            where impact > _currentImpacts[index]
-            select (State.Partitions[index].Id, impact);
-        return new(scenario, votersLeft, State.Voters.Count, [.. harmed]);
-    }
+    public OutageReport Try(OutageScenario scenario) => TryAll([scenario])[0];
 
     /// <summary>Returns the load of each surviving broker, before and during an outage.</summary>
     /// <param name="traffic">The bytes/s that producers write to each partition.</param>
@@ -89,7 +78,29 @@ public sealed class Rehearsal
             new(led.Count(), led.Sum(partition => traffic.GetValueOrDefault(partition.Id)));
     }
 
-    private (Outage Outage, HashSet<NodeId> Stopped, int VotersLeft) Resolve(OutageScenario scenario)
+    private List<OutageReport> TryAll(List<OutageScenario> scenarios)
+    {
+        var trials = scenarios.ConvertAll(Resolve);
+        var byNode = trials
+            .SelectMany(trial => trial.Stopped, (trial, node) => (Trial: trial, Node: node))
+            .GroupBy(one => one.Node, one => one.Trial)
+            .ToDictionary(ofNode => ofNode.Key, Enumerable.ToArray);
+        foreach (var (index, partition) in State.Partitions.Index())
+        {
+            foreach (var replica in partition.Replicas)
+            {
+                foreach (var trial in byNode.GetValueOrDefault(replica, []))
+                    trial.Examine(partition, _currentImpacts[index]);
+            }
+        }
+
+        return
+        [
+            .. scenarios.Zip(trials, (scenario, trial) => new OutageReport(scenario, trial.VotersLeft, State.Voters.Count, trial.Harmed)),
+        ];
+    }
+
+    private Trial Resolve(OutageScenario scenario)
     {
         if (scenario.Nodes.Concat(scenario.LostDisks).Except(Nodes).ToList() is [var node, ..])
             throw new AdminException($"Node {node} is not in the cluster. Its nodes are {string.Join(", ", Nodes)}.");
@@ -110,7 +121,25 @@ public sealed class Rehearsal
             HasLostDisk = one => scenario.LostDisks.Contains(one.Value),
             HasQuorum = State.Voters.Count == 0 || Outage.IsMajority(votersLeft, State.Voters.Count),
         };
-        return (outage, stopped, votersLeft);
+        return new(outage, stopped, votersLeft);
+    }
+
+    /// <summary>Collects the partitions that one outage harms.</summary>
+    private sealed record Trial(Outage Outage, HashSet<NodeId> Stopped, int VotersLeft)
+    {
+        private PartitionLayout? _examined;
+
+        public List<(TopicPartition Id, OutageImpact Impact)> Harmed { get; } = [];
+
+        /// <summary>Predicts the impact on a partition. Consecutive calls for the same partition count once.</summary>
+        public void Examine(PartitionLayout partition, OutageImpact current)
+        {
+            if (ReferenceEquals(_examined, partition))
+                return;
+            _examined = partition;
+            if (Outage.Predict(partition).Impact is var impact && impact > current)
+                Harmed.Add((partition.Id, impact));
+        }
     }
 }
 
