@@ -155,7 +155,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
             """{"key":{"base64":"AP8="},"value":null,"headers":[["a",null],["a",""]],"timestamp":5}"""
         );
         var printed = Assert.Single(await Logctl.LinesAsync($"consume {source} -o jsonl"));
-        (await Logctl.RunAsync($"produce {copy} --format jsonl", $"{printed}\nplain")).Failed(1, "Line 2 is not a record");
+        (await Logctl.RunAsync($"produce {copy} --format jsonl", $"{printed}\n\n \r\nplain")).Failed(1, "Line 4 is not a record");
         Assert.Equal(
             ["""5 {"base64":"AP8="} [["a",null],["a",""]]"""],
             await Logctl.ColumnsAsync($"consume {copy}", "timestamp", "key", "headers")

@@ -69,6 +69,14 @@ public sealed class UserFilesTests(LiveBroker live) : IClassFixture<LiveBroker>,
         Assert.Equal(["topic,partition,offset", $"{topic},1,2"], await Logctl.LinesAsync($"offsets export {group} -o csv"));
     }
 
+    [Fact]
+    public async Task An_import_names_the_groups_whose_rows_it_skips()
+    {
+        var topic = await live.NewTopicAsync();
+        var file = _directory.Write("offsets.csv", $"billing,{topic},0,0\nBilling,{topic},1,0\n");
+        (await Logctl.RunAsync($"offsets import billing {file}")).Failed(0, "skipped the rows of other groups: Billing.");
+    }
+
     [Theory]
     [InlineData("audit,orders,0,1\n", "has no offsets of group billing, only of audit")]
     [InlineData("topic,partition,offset\norders,0,1.2E+12\n", "line 2: expected topic,partition,offset")]

@@ -1,3 +1,4 @@
+using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using Microsoft.VisualBasic.FileIO;
 
@@ -45,6 +46,10 @@ internal static class OffsetsFile
             string Cell(string name) => CsvCell.Unescape(cells[Array.IndexOf(columns, name)]);
         }
 
+        if (offsets.Count > 0 && otherGroups.Count > 0)
+            CommandContext.Errors.WriteLine(
+                SafeText.Escape($"Warning: skipped the rows of other groups: {Excerpt.OfNames([.. otherGroups])}.", keepsLines: false)
+            );
         return offsets.Count > 0 ? offsets
             : otherGroups.Count == 0 ? throw new LogctlException($"{path} has no offsets.")
             : throw new LogctlException(

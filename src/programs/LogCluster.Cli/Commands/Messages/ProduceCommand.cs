@@ -90,6 +90,8 @@ internal static class ProduceCommand
             await foreach (var line in ReadRecordsAsync(input, context.Get(options.Whole), producer.FlushAsync, context.Cancellation))
             {
                 number++;
+                if (layout.Skips(line))
+                    continue;
                 try
                 {
                     var record = layout.Read(line);
@@ -151,6 +153,8 @@ internal static class ProduceCommand
             await foreach (var line in ReadRecordsAsync(input, isWhole, () => Task.CompletedTask, context.Cancellation))
             {
                 number++;
+                if (layout.Skips(line))
+                    continue;
                 try
                 {
                     var record = layout.Read(line);

@@ -65,6 +65,9 @@ internal sealed record RecordLayout(
         };
     }
 
+    /// <summary>Returns whether a line is no record. A blank line is a valid value, except in JSON Lines.</summary>
+    public bool Skips(byte[] line) => Json is not null && !line.AsSpan().ContainsAnyExcept(" \t\r"u8);
+
     /// <summary>
     /// Parses an input line into a record; command-line options take precedence. Throws <see cref="FormatException"/> with a clause that
     /// describes the error.
