@@ -4,7 +4,7 @@
 name: logcluster-one-node
 services:
   kafka:
-    image: ${IMAGE:-logcluster:0.12.0}
+    image: ${IMAGE:-logcluster:0.13.0}
     ports:
       - "127.0.0.1:9092:9092"
       - "127.0.0.1:5672:5672"

@@ -7,7 +7,7 @@
 # With OIDC_ISSUER and OIDC_JWKS_URL set, users may also log in through OpenID Connect, and ACLs name the subjects of their tokens.
 name: logcluster-secured
 x-node: &node
-  image: ${IMAGE:-logcluster:0.12.0}
+  image: ${IMAGE:-logcluster:0.13.0}
   volumes: ["files:/var/lib/logcluster"]
   environment:
     LOGCLUSTER_BOOTSTRAP: node1:9092,node2:9092,node3:9092

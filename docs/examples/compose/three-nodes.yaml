@@ -20,7 +20,7 @@ x-settings: &settings
   LOGCLUSTER_BOOTSTRAP: localhost:19092 # for logctl in these containers
 services:
   node1:
-    image: ${IMAGE:-logcluster:0.12.0}
+    image: ${IMAGE:-logcluster:0.13.0}
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:8081:8081", "127.0.0.1:9292:9292"]
     volumes: ["node1:/var/lib/logcluster"]
     environment:
@@ -28,7 +28,7 @@ services:
       LOGCLUSTER_NODE_ID: 1
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node1:19092,CONTROLLER://node1:19093
   node2:
-    image: ${IMAGE:-logcluster:0.12.0}
+    image: ${IMAGE:-logcluster:0.13.0}
     ports: ["127.0.0.1:5673:5672", "127.0.0.1:8082:8081", "127.0.0.1:9293:9292"]
     volumes: ["node2:/var/lib/logcluster"]
     environment:
@@ -36,7 +36,7 @@ services:
       LOGCLUSTER_NODE_ID: 2
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node2:19092,CONTROLLER://node2:19093
   node3:
-    image: ${IMAGE:-logcluster:0.12.0}
+    image: ${IMAGE:-logcluster:0.13.0}
     ports: ["127.0.0.1:5674:5672", "127.0.0.1:8083:8081", "127.0.0.1:9294:9292"]
     volumes: ["node3:/var/lib/logcluster"]
     environment:

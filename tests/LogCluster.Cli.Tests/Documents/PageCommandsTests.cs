@@ -28,10 +28,10 @@ public sealed partial class PageCommandsTests : IDisposable
         // It needs Kubernetes.
         "kubectl port-forward mine-0 9192",
         // They need an engine for containers, where "make image-test" loads and runs the images.
-        "docker load --input artifacts/image/logcluster-0.12.0-image-amd64.tar.xz",
-        "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.12.0",
-        "docker load --input artifacts/image/logcluster-8.4.0-compat-0.12.0-image-amd64.tar.xz",
-        "docker load --input artifacts/image/logcluster-4.2-rabbitmq-0.12.0-image-amd64.tar.xz",
+        "docker load --input artifacts/image/logcluster-0.13.0-image-amd64.tar.xz",
+        "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.13.0",
+        "docker load --input artifacts/image/logcluster-8.4.0-compat-0.13.0-image-amd64.tar.xz",
+        "docker load --input artifacts/image/logcluster-4.2-rabbitmq-0.13.0-image-amd64.tar.xz",
     ];
 
     private static readonly string[] Clients = ["logctl", "kcat", "curl"];
