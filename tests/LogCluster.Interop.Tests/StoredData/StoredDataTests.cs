@@ -15,6 +15,7 @@ public sealed class StoredDataTests : IDisposable
         new("0.10.0", "6bbfa199", Level: 1),
         new("0.11.0", "ae036795", Level: 2),
         new("0.12.0", "d4321a8b", Level: 3),
+        new("0.13.0", "00aa13b2", Level: 4),
     ];
 
     private static readonly string Sources = Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/StoredData");
