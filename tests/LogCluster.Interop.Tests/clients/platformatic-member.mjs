@@ -1,6 +1,6 @@
 // A member of a consumer group in @platformatic/kafka, until SIGTERM; prints as kafkajs-member.cjs does.
 //   node platformatic-member.mjs BOOTSTRAP TOPIC GROUP [classic|consumer]
-import { Consumer, stringDeserializers } from '@platformatic/kafka'
+import { Consumer, kGetApi, stringDeserializers } from '@platformatic/kafka'
 
 const [bootstrap, topic, groupId, groupProtocol = 'classic'] = process.argv.slice(2)
 const PAUSE_MS = 500
@@ -26,6 +26,15 @@ async function nextOf(consumer, partition) {
   return isOwned && isAssigned ? next.get(partition).offset : undefined
 }
 
+// The client looks up its generation only when it sends a commit, which can be after a rejoin. Brokers would accept that commit for a
+// lost partition. So each commit carries the generation in which the member read its record, as in the Java client.
+function pinCommitGeneration(consumer) {
+  const getApi = consumer[kGetApi].bind(consumer)
+  const pinned = api => (connection, group, _, memberId, instanceId, topics, callback) =>
+    api(connection, group, next.get(topics[0].partitions[0].partitionIndex).generation, memberId, instanceId, topics, callback)
+  consumer[kGetApi] = (name, callback) => getApi(name, (error, api) => callback(error, name === 'OffsetCommit' ? pinned(api) : api))
+}
+
 async function isCommitted(message) {
   try {
     await message.commit()
@@ -47,6 +56,7 @@ async function run() {
     retries: 0,
     deserializers: stringDeserializers,
   })
+  if (groupProtocol === 'classic') pinCommitGeneration(consumer)
   const stop = () => {
     stopping = true
     consumer.close(true).then(() => process.exit(0), () => process.exit(0))
