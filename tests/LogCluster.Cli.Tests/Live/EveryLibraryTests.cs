@@ -185,8 +185,8 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         await Logctl.LinesAsync($"produce {name}", "poison\nbusy");
         var habits = new ClientHabits(live.Broker.Bootstrap, name);
         await using var first = habits.StartWorker(libraries[0], ofFirst);
-        // A worker of librdkafka would be done before a JVM has started.
-        await Wait.UntilAsync(() => !ofFirst.IsEmpty);
+        // A librdkafka worker would finish before a JVM has started, which takes over a minute on a busy machine.
+        await Wait.UntilAsync(() => !ofFirst.IsEmpty, timeout: Wait.LongTimeout);
         await using var second = libraries is [_, var other] ? habits.StartWorker(other, ofSecond) : null;
 
         List<string> expected = [.. jobs, "poison", .. Enumerable.Repeat("busy", 5)];
@@ -207,6 +207,7 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
             members =>
                 members.Objects.Count(member =>
                     member.GetProperty("partitions") is { ValueKind: JsonValueKind.Array } own && own.GetArrayLength() > 0
-                ) == memberCount
+                ) == memberCount,
+            timeout: Wait.LongTimeout
         );
 }

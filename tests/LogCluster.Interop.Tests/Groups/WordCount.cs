@@ -57,6 +57,11 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
                 ],
             }
         );
+        // A Kafka broker may learn of a new partition after its creation has returned.
+        await Wait.RetryAsync(
+            () => Task.FromResult(_consumer.QueryWatermarkOffsets(new("counts", 0), Wait.DefaultTimeout)),
+            e => e is KafkaException
+        );
         _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
         // Makes the cluster create the topic of the offsets.
         _consumer.Committed(Wait.DefaultTimeout);

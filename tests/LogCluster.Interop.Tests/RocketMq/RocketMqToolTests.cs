@@ -58,7 +58,8 @@ public sealed class RocketMqToolTests
         Task WaitForDeliveryAsync(string group, string body, int count) =>
             Wait.ForAsync(
                 () => Task.FromResult(string.Join('\n', deliveries)),
-                all => all.AsSpan().Count($"{group} jobs {body} 0") == count
+                all => all.AsSpan().Count($"{group} jobs {body} 0") == count,
+                Wait.LongTimeout
             );
     }
 }
