@@ -34,10 +34,14 @@ public static class MetadataRecordCodec
         var record = MetadataRecordFrame.Read(value, out var version, out var error);
         if (record is null)
             Invariant.Fail($"a metadata record of version {version} cannot be read: {error}");
-        return record is NoOpRecord { TopicSettings: [var setting] }
+        return Reveal(record);
+    }
+
+    /// <summary>Returns the setting that a NoOpRecord hides from Kafka, or else the record itself.</summary>
+    public static IMetadataRecord Reveal(IMetadataRecord record) =>
+        record is NoOpRecord { TopicSettings: [var setting] }
             ? ConfigResource.Topic(setting.Topic).ToRecord(setting.Name, setting.Value)
             : record;
-    }
 
     private static IMetadataRecord Hide(ConfigRecord setting) =>
         setting.ResourceType == ConfigResource.TopicType

@@ -18,7 +18,7 @@ public static class StoppedMetadata
     public static MetadataImage Read(PartitionLog log, SnapshotStore snapshots)
     {
         var builder = new MetadataImageBuilder();
-        ForEach(log, snapshots, null, builder.Apply);
+        ForEach(log, snapshots, null, record => builder.Apply(MetadataRecordCodec.Reveal(record)));
         return builder.Build(log.LogEndOffset);
     }
 
