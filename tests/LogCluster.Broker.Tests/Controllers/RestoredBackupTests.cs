@@ -1,5 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Net;
 using LogCluster.Storage.Disk;
@@ -39,7 +41,7 @@ public sealed class RestoredBackupTests : IDisposable
             ];
         _cluster.StartAll();
         _cluster.WaitForVoters(1, 2, 3);
-        _cluster.Run(() => _cluster.CreateReplicatedAsync("t"));
+        _cluster.Run(() => _cluster.CreateReplicatedAsync("t", 1, (TopicPartitioners.SettingKey, "crc32")));
         _cluster.Start(Count);
         Produce("a");
         // The copies are from different moments, and the metadata comes from the oldest.
@@ -96,6 +98,19 @@ public sealed class RestoredBackupTests : IDisposable
         Assert.Equal(["a", "b", "c"], Read(0));
         Assert.Equal(["a", "b"], Read(Count));
         Assert.Empty(_cluster.Failures);
+    }
+
+    /// <summary>The metadata log stores this setting in a NoOpRecord.</summary>
+    [Fact]
+    public void A_restored_copy_preserves_the_partitioner_of_a_topic()
+    {
+        // Only the copies publish metadata from here on.
+        for (var id = 1; id <= Count; id++)
+            _cluster.Kill(id);
+        _source = "1";
+        var started = Task.WhenAll(Enumerable.Range(Count + 1, Count).Select(_cluster.Begin));
+        _cluster.Run(() => started);
+        Assert.Equal("crc32", _cluster.Image.ConfigsOf(ConfigResource.Topic("t")).GetValueOrDefault(TopicPartitioners.SettingKey));
     }
 
     [Fact]
