@@ -166,6 +166,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
                 : null,
             PreferredReadReplica = read.PreferredReplica?.Value ?? NodeId.None.Value,
             OffsetAfterDamage = read.OffsetAfterDamage,
+            RequiresDurableStart = read.RequiresDurableStart,
             Records = read.Slice is { } slice ? new RecordData(slice) : RecordData.Empty,
         };
         if (read.Diverging is { } diverging)

@@ -99,6 +99,7 @@ public sealed class PartitionReads
         var found = new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null)
         {
             LogEndOffset = endOffset,
+            RequiresDurableStart = fetch.LogStartOffset < _partition.Backup.TrimmedOffset,
         };
         try
         {
@@ -345,6 +346,12 @@ public readonly record struct PartitionRead(
     /// because it joins only by acknowledging all records.
     /// </summary>
     public bool MayFetchAhead { get; init; }
+
+    /// <summary>
+    /// Whether the follower has yet to report a <see cref="RecordDeletion"/>. Retention and queues also advance the log start offset, but
+    /// too often for a checkpoint.
+    /// </summary>
+    public bool RequiresDurableStart { get; init; }
 
     /// <inheritdoc cref="ReadResult.IsRemote"/>
     public bool IsRemote { get; init; }

@@ -5,7 +5,7 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// DeleteRecords (KIP-107): the leader waits for its <see cref="StandbyHold"/>, advances its log start offset, and waits until all live
-/// replicas have followed.
+/// replicas have followed. Each replica checkpoints that offset first, so the records stay deleted after a crash.
 /// </summary>
 public static class RecordDeletion
 {
@@ -29,14 +29,23 @@ public static class RecordDeletion
         var target = offset == UpToHighWatermark ? highWatermark : offset;
         if (target <= highWatermark)
             timeout = await partition.Reading.StandbyHold.WaitAsync(target, timeout);
-        var (error, _, lowWatermark) = partition.DeleteBelow(target, RemovalCause.Request);
+        return await TrimAsync(partition, target, timeout);
+    }
+
+    /// <summary>Advances the log start offset durably on the leader and all live replicas, regardless of the topic's settings.</summary>
+    public static async Task<(ErrorCode Error, long LowWatermark)> TrimAsync(Partition partition, long offset, TimeSpan timeout)
+    {
+        var (error, _, lowWatermark) = partition.DeleteBelow(offset, RemovalCause.Request);
         if (error != ErrorCode.None)
             return (error, NoOffset);
-        if (lowWatermark is null)
-            return (ErrorCode.None, partition.Log.LogStartOffset);
-        return await lowWatermark.WaitForAsync(target, timeout) switch
+        var following = lowWatermark?.WaitForAsync(offset, timeout).AsTask() ?? Task.FromResult(WaitOutcome.Reached);
+        // The other partitions of the request advance meanwhile, so that one checkpoint covers them all.
+        await Task.Yield();
+        if (!partition.Log.TryCheckpointStart())
+            return (ErrorCode.KafkaStorageError, NoOffset);
+        return await following switch
         {
-            WaitOutcome.Reached => (ErrorCode.None, lowWatermark.Current),
+            WaitOutcome.Reached => (ErrorCode.None, lowWatermark?.Current ?? partition.Log.LogStartOffset),
             WaitOutcome.TimedOut => (ErrorCode.RequestTimedOut, NoOffset),
             _ => (ErrorCode.NotLeaderOrFollower, NoOffset),
         };

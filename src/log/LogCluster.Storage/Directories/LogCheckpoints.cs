@@ -9,6 +9,9 @@ namespace LogCluster.Storage.Directories;
 internal sealed class LogCheckpoints
 {
     private readonly Lock _writing = new();
+
+    /// <summary>Orders the callers of <see cref="WriteStartOf"/>, so that they share a write. Taken before all other locks.</summary>
+    private readonly Lock _trimming = new();
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly Func<IReadOnlyList<PartitionLog>> _logs;
@@ -20,6 +23,9 @@ internal sealed class LogCheckpoints
     /// <summary>The partitions that have entries in the files now.</summary>
     private HashSet<TopicPartition> _withOffsets;
     private HashSet<TopicPartition> _withHighWatermark;
+
+    /// <summary>The log start offsets that the last write covered, with or without an entry.</summary>
+    private Dictionary<TopicPartition, long> _coveredStarts = [];
     private bool _hasCompacted;
     private int _removedCount;
 
@@ -78,6 +84,7 @@ internal sealed class LogCheckpoints
             var (logs, unopened) = (_logs(), _unopened());
             lock (_writing)
             {
+                var covered = logs.DistinctBy(log => log.Partition).ToDictionary(log => log.Partition, log => log.LogStartOffset);
                 var starts = logs.Where(log => log.LogStartOffset != log.View.BaseOffset || log.Config.IsTiered)
                     .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
                     .ToList();
@@ -87,10 +94,21 @@ internal sealed class LogCheckpoints
                     unopened
                 );
                 Write(OffsetCheckpoint.LogStartFile, starts, unopened);
+                Volatile.Write(ref _coveredStarts, covered);
                 WriteCompactedOffsets(logs, unopened);
                 _withOffsets = [.. logs.Select(log => log.Partition), .. unopened];
             }
         } while (removedCount != Volatile.Read(ref _removedCount));
+    }
+
+    /// <summary>Writes the checkpoints, unless they already cover this log's start offset.</summary>
+    public void WriteStartOf(PartitionLog log)
+    {
+        lock (_trimming)
+        {
+            if (Volatile.Read(ref _coveredStarts).GetValueOrDefault(log.Partition) < log.LogStartOffset)
+                Write();
+        }
     }
 
     /// <summary>Writes the cleaner checkpoint. Skips it for the common case of a directory without compacted logs.</summary>

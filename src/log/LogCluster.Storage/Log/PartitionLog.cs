@@ -438,7 +438,7 @@ public sealed class PartitionLog : IDisposable
     private void ContinueWith(PartitionLog copy)
     {
         _local.ContinueWith(copy._local);
-        Truncation.CheckpointStale = copy.Truncation.CheckpointStale;
+        (Truncation.CheckpointStale, StartCheckpoint) = (copy.Truncation.CheckpointStale, copy.StartCheckpoint);
     }
 
     /// <inheritdoc cref="LogTruncation.TruncateTo"/>
@@ -453,6 +453,30 @@ public sealed class PartitionLog : IDisposable
 
     /// <inheritdoc cref="LogFlusher.Flush"/>
     public void Flush() => Flusher.Flush();
+
+    /// <summary>The log directory's callback that checkpoints the start offset of a log.</summary>
+    internal Action<PartitionLog>? StartCheckpoint { get; set; }
+
+    /// <summary>
+    /// Makes the log start offset durable. One checkpoint covers all logs of the directory, so advance them all first. Returns false after
+    /// an I/O error. A full disk is no error, because deleting records must be able to free it; a later checkpoint then stores the offset.
+    /// </summary>
+    public bool TryCheckpointStart()
+    {
+        Retention.DurableStartOffset = LogStartOffset;
+        try
+        {
+            // Recovery reports a log that ends below its start offset as damaged.
+            if (RecoveryPoint < LogStartOffset)
+                Flush();
+            StartCheckpoint?.Invoke(this);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            return e is IOException fault && DiskFull.Is(fault);
+        }
+    }
 
     /// <inheritdoc cref="LogFlusher.FlushIfDue"/>
     public bool FlushIfDue(long monotonicMs) => Flusher.FlushIfDue(monotonicMs);

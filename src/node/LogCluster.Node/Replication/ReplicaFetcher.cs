@@ -150,6 +150,12 @@ internal sealed partial class ReplicaFetcher(
             {
                 (followed.FetchOffset, followed.RequestedAtMs) = (position.Offset, time.WallClockMs());
                 var wanted = source.Describe(key.Partition, position);
+                if (!followed.TryCheckpointStart())
+                {
+                    wanted.LogStartOffset = 0;
+                    _outdated.Add(key);
+                }
+
                 if (followed.FetchesAhead)
                     wanted.DurableOffset = followed.Partition.Log.Journal.AcknowledgeableOffset;
                 if (followed.Partition.Faults.LacksSpace)
@@ -282,6 +288,7 @@ internal sealed partial class ReplicaFetcher(
                     continue;
                 _outdated.Add(key);
                 source.OnResult(answer.ErrorCode);
+                followed.RequiresDurableStart |= answer.RequiresDurableStart;
                 await TryAppendAsync(followed, answer);
                 if (!followed.Partition.IsSynced)
                     _unsynced.Add(followed, answer.MayFetchAhead);

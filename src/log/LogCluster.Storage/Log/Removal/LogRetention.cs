@@ -7,16 +7,23 @@ public sealed class LogRetention
 {
     private readonly LocalLog _log;
 
-    internal LogRetention(LocalLog log) => (_log, AppendTimes) = (log, new(log));
+    internal LogRetention(LocalLog log) => (_log, AppendTimes, DurableStartOffset) = (log, new(log), log.View.LogStartOffset);
 
     public AppendTimes AppendTimes { get; }
 
     public RemovalNotes Removals { get; } = new();
 
+    /// <summary>The offset below which records must not return after a crash.</summary>
+    internal long DurableStartOffset
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>
     /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only
-    /// the log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log
-    /// start offset.
+    /// the log start checkpoint keeps them hidden after a crash; see <see cref="PartitionLog.TryCheckpointStart"/>. OFFSET_OUT_OF_RANGE
+    /// above the log end offset; no effect below the log start offset.
     /// </summary>
     /// <param name="cause">The cause to report; null when repeating an earlier removal, as recovery does.</param>
     public ErrorCode AdvanceLogStartOffset(long offset, RemovalCause? cause = null)
@@ -205,6 +212,9 @@ public sealed class LogRetention
         var (deleted, kept) = (_log.View.Segments[..count], _log.View.Segments[count..]);
         var startOffset = _log.View.LogStartOffset;
         Invariant.Check(!_log.Config.IsTiered || kept[0].BaseOffset <= Math.Max(startOffset, _log.CopiedEndOffset));
+        // The next checkpoint may omit this log, so the renames must be durable first.
+        if (!_log.Config.IsTiered && deleted[0].BaseOffset < DurableStartOffset)
+            _log.Files.Disk.FlushDirectory(_log.Files.Directory);
         _log.PublishWith(_log.Config.IsTiered ? startOffset : Math.Max(startOffset, kept[0].BaseOffset), kept);
         _log.Files.Segments.Delete(deleted, _log.Config);
         OnLogStartAdvanced();

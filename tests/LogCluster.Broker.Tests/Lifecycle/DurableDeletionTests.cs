@@ -1,0 +1,102 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Storage.Checkpoints;
+using static LogCluster.Broker.Tests.Support.Requests;
+
+namespace LogCluster.Broker.Tests.Lifecycle;
+
+/// <summary>Records do not return after a crash, once DeleteRecords has succeeded.</summary>
+public sealed class DurableDeletionTests
+{
+    private const int RecordCount = 3;
+
+    /// <summary>A deletion of all records also removes their segment, which the next retention round does.</summary>
+    [Theory]
+    [InlineData(1, 2, 0, false)]
+    [InlineData(1, 2, 0, true)]
+    [InlineData(1, RecordCount, 3, true)]
+    [InlineData(3, 2, 0, false)]
+    [InlineData(3, 2, 0, true)]
+    [InlineData(3, RecordCount, 3, true)]
+    public void Every_replica_starts_at_the_new_offset_after_a_crash(int nodeCount, long offset, int waitSeconds, bool isPowerLoss)
+    {
+        using var cluster = TestCluster.Combined(
+            nodeCount,
+            ("log.initial.task.delay.ms", "0"),
+            ("log.retention.check.interval.ms", "1000")
+        );
+        var nodes = Enumerable.Range(1, nodeCount).ToList();
+        var leader = Fill(cluster, nodeCount, partitionCount: 1);
+        cluster.Run(leader, async connection => Assert.Equal([offset], await DeleteAsync(connection, partitionCount: 1, offset)));
+        cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(waitSeconds)));
+        nodes.ForEach(id => cluster.Machine(id).Crash(isPowerLoss));
+        nodes.ForEach(cluster.Kill);
+
+        // The former leader stays down, so that it cannot repeat the deletion.
+        nodes.RemoveAll(id => nodeCount > 1 && id == leader);
+        var started = Task.WhenAll(nodes.Select(cluster.Begin));
+        cluster.Run(() => started);
+        cluster.Run(async () =>
+        {
+            var successor = await cluster.UntilLedByAnotherAsync(nodes[0], "t", old: nodeCount > 1 ? leader : -1);
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+            using var connection = await cluster.ConnectAsync(successor);
+            var read = (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, offset), version: 12)).Only();
+            Assert.Equal((ErrorCode.None, offset), (read.ErrorCode, read.LogStartOffset));
+        });
+        Assert.Empty(cluster.Failures);
+        Assert.All(nodes, id =>
+            Assert.DoesNotContain(cluster.Machine(id).Disk.ListFiles("/data/t-0"), name =>
+                name.EndsWith(".damaged", StringComparison.Ordinal)
+            )
+        );
+    }
+
+    [Fact]
+    public void One_checkpoint_covers_all_partitions_of_a_request()
+    {
+        const int PartitionCount = 50;
+        using var cluster = TestCluster.Combined(1);
+        Fill(cluster, nodeCount: 1, PartitionCount);
+        var writeCount = 0;
+        cluster.Machine(1).Disk.Faults.IsFull = path =>
+        {
+            writeCount += path.Contains(OffsetCheckpoint.LogStartFile, StringComparison.Ordinal) ? 1 : 0;
+            return false;
+        };
+        cluster.Run(1, async connection =>
+            Assert.Equal(Enumerable.Repeat(2L, PartitionCount), await DeleteAsync(connection, PartitionCount, offset: 2))
+        );
+        // Replacing a file takes several operations.
+        Assert.InRange(writeCount, 1, 5);
+    }
+
+    /// <summary>Creates and fills the topic, and returns the leader of its first partition.</summary>
+    private static int Fill(TestCluster cluster, int nodeCount, int partitionCount)
+    {
+        var leader = 1;
+        if (nodeCount == 1)
+            cluster.Run(leader, connection => connection.CreateTopicAsync("t", partitionCount));
+        else
+            cluster.Run(async () => leader = await cluster.CreateReplicatedAsync("t", partitionCount));
+        cluster.Run(leader, async connection =>
+        {
+            for (var i = 0; i < RecordCount * partitionCount; i++)
+                Assert.Equal(
+                    ErrorCode.None,
+                    (await connection.ProduceAsync("t", Batches.Of("secret"), partition: i % partitionCount)).ErrorCode
+                );
+        });
+        return leader;
+    }
+
+    /// <summary>Returns the low watermark of each partition, which is -1 after an error.</summary>
+    private static async Task<List<long>> DeleteAsync(TestConnection connection, int partitionCount, long offset)
+    {
+        var request = new DeleteRecordsRequest { TimeoutMs = 10_000, Topics = [new() { Name = "t" }] };
+        for (var index = 0; index < partitionCount; index++)
+            request.Topics[0].Partitions.Add(new() { PartitionIndex = index, Offset = offset });
+        return (await connection.CallAsync(request, version: 2)).Topics[0].Partitions.ConvertAll(partition => partition.LowWatermark);
+    }
+}
