@@ -49,7 +49,7 @@ internal sealed class TextSession(NodeServices node, ShareSessions queues, TimeP
             case ["get", var topic]:
                 return TextFraming.Write(await GetAsync(client, topic));
             case ["trim", var topic]:
-                var (error, _) = await node.Deletion.Delete(client, topic, [(0, -1)], TimeSpan.FromSeconds(1))[0];
+                var (error, _) = (await node.Deletion.DeleteAsync(client, [(topic, 0, -1)], TimeSpan.FromSeconds(1)))[0];
                 return TextFraming.Write($"{error}");
             case ["create", var topic]:
                 var created = await node.Topics.CreateAsync(client.Sender, new() { Topics = [TopicCreator.WithDefaults(topic)] });

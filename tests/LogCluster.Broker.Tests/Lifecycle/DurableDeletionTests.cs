@@ -72,6 +72,24 @@ public sealed class DurableDeletionTests
         Assert.InRange(writeCount, 1, 5);
     }
 
+    [Fact]
+    public void A_repeated_partition_advances_once_and_each_entry_gets_its_own_result()
+    {
+        using var cluster = TestCluster.Combined(1);
+        Fill(cluster, nodeCount: 1, partitionCount: 1);
+        var request = new DeleteRecordsRequest { TimeoutMs = 10_000 };
+        foreach (var (topic, offset) in new[] { ("t", 1), ("missing", 1), ("t", RecordCount + 1), ("t", 2) })
+            request.Topics.Add(new() { Name = topic, Partitions = [new() { Offset = offset }] });
+        cluster.Run(1, async connection =>
+        {
+            var results = (await connection.CallAsync(request, version: 2)).Topics.SelectMany(topic => topic.Partitions);
+            Assert.Equal(
+                [(ErrorCode.None, 2), (ErrorCode.UnknownTopicOrPartition, -1), (ErrorCode.OffsetOutOfRange, -1), (ErrorCode.None, 2L)],
+                results.Select(result => (result.ErrorCode, result.LowWatermark))
+            );
+        });
+    }
+
     /// <summary>Creates and fills the topic, and returns the leader of its first partition.</summary>
     private static int Fill(TestCluster cluster, int nodeCount, int partitionCount)
     {

@@ -105,11 +105,14 @@ internal sealed class LogRestorer
     {
         // Only filler batches and records that the source had already deleted are below this offset.
         Invariant.Check(_saved.StartOffset <= _saved.EndOffset);
-        var (error, _) = await RecordDeletion.TrimAsync(_partition, _saved.StartOffset, ReplicationTimeout);
-        if (error == ErrorCode.KafkaStorageError)
-            throw new RetryLaterException($"broker {_node.Self} cannot store the log start offset of {_partition.TopicPartition}");
-        if (error != ErrorCode.None)
+        var (error, _, lowWatermark) = _partition.DeleteBelow(_saved.StartOffset, RemovalCause.Request);
+        if (
+            error != ErrorCode.None
+            || (lowWatermark is not null && await lowWatermark.WaitForAsync(_saved.StartOffset, ReplicationTimeout) != WaitOutcome.Reached)
+        )
             throw ReplicasMissing();
+        if (!_partition.Log.TryCheckpointStart())
+            throw new RetryLaterException($"broker {_node.Self} cannot store the log start offset of {_partition.TopicPartition}");
     }
 
     private void ReserveSchemaId(int id)

@@ -24,23 +24,19 @@ public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<D
     protected override async ValueTask<DeleteRecordsResponse?> HandleAsync(DeleteRecordsRequest request, RequestContext context)
     {
         var timeout = TimeSpan.FromMilliseconds(Math.Max(request.TimeoutMs, 0));
-        // Start all deletions before the first wait, so their replicas follow side by side.
-        var started = request.Topics.ConvertAll(topic =>
-            service.Delete(
-                context.Client,
-                topic.Name,
-                topic.Partitions.ConvertAll(wanted => (wanted.PartitionIndex, wanted.Offset)),
-                timeout
-            )
+        var outcomes = await service.DeleteAsync(
+            context.Client,
+            request.Topics.SelectMany(topic => topic.Partitions, (topic, wanted) => (topic.Name, wanted.PartitionIndex, wanted.Offset)),
+            timeout
         );
-        var response = new DeleteRecordsResponse();
-        foreach (var (asked, outcomes) in request.Topics.Zip(started))
+        var (response, next) = (new DeleteRecordsResponse(), 0);
+        foreach (var asked in request.Topics)
         {
             var topic = new DeleteRecordsResponse.DeleteRecordsTopicResult { Name = asked.Name };
             response.Topics.Add(topic);
-            foreach (var (wanted, outcome) in asked.Partitions.Zip(outcomes))
+            foreach (var wanted in asked.Partitions)
             {
-                var (error, lowWatermark) = await outcome;
+                var (error, lowWatermark) = outcomes[next++];
                 topic.Partitions.Add(
                     new()
                     {

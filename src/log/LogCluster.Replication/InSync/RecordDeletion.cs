@@ -5,7 +5,7 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// DeleteRecords (KIP-107): the leader waits for its <see cref="StandbyHold"/>, advances its log start offset, and waits until all live
-/// replicas have followed. Each replica checkpoints that offset first, so the records stay deleted after a crash.
+/// replicas have followed. They checkpoint that offset first; the caller checkpoints the leader's, once for all its partitions.
 /// </summary>
 public static class RecordDeletion
 {
@@ -29,23 +29,14 @@ public static class RecordDeletion
         var target = offset == UpToHighWatermark ? highWatermark : offset;
         if (target <= highWatermark)
             timeout = await partition.Reading.StandbyHold.WaitAsync(target, timeout);
-        return await TrimAsync(partition, target, timeout);
-    }
-
-    /// <summary>Advances the log start offset durably on the leader and all live replicas, regardless of the topic's settings.</summary>
-    public static async Task<(ErrorCode Error, long LowWatermark)> TrimAsync(Partition partition, long offset, TimeSpan timeout)
-    {
-        var (error, _, lowWatermark) = partition.DeleteBelow(offset, RemovalCause.Request);
+        var (error, _, lowWatermark) = partition.DeleteBelow(target, RemovalCause.Request);
         if (error != ErrorCode.None)
             return (error, NoOffset);
-        var following = lowWatermark?.WaitForAsync(offset, timeout).AsTask() ?? Task.FromResult(WaitOutcome.Reached);
-        // The other partitions of the request advance meanwhile, so that one checkpoint covers them all.
-        await Task.Yield();
-        if (!partition.Log.TryCheckpointStart())
-            return (ErrorCode.KafkaStorageError, NoOffset);
-        return await following switch
+        if (lowWatermark is null)
+            return (ErrorCode.None, partition.Log.LogStartOffset);
+        return await lowWatermark.WaitForAsync(target, timeout) switch
         {
-            WaitOutcome.Reached => (ErrorCode.None, lowWatermark?.Current ?? partition.Log.LogStartOffset),
+            WaitOutcome.Reached => (ErrorCode.None, lowWatermark.Current),
             WaitOutcome.TimedOut => (ErrorCode.RequestTimedOut, NoOffset),
             _ => (ErrorCode.NotLeaderOrFollower, NoOffset),
         };

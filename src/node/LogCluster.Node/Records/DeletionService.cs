@@ -19,27 +19,47 @@ public sealed class DeletionService(RecordContext node)
     private const int CountingReadsMax = 500;
 
     /// <summary>
-    /// Starts deleting records by advancing the log start offsets. Returns one task per partition, which waits for the live replicas to
-    /// follow.
+    /// Deletes records by advancing the log start offsets, and returns one result per entry. A success means that the leader and all live
+    /// replicas have checkpointed the new offset.
     /// </summary>
-    /// <param name="partitions">The offset -1 stands for the high watermark.</param>
-    public List<Task<(ErrorCode Error, long LowWatermark)>> Delete(
-        in Client client,
-        string topic,
-        List<(int Index, long Offset)> partitions,
+    /// <param name="wanted">The offset -1 stands for the high watermark.</param>
+    public async Task<(ErrorCode Error, long LowWatermark)[]> DeleteAsync(
+        Client client,
+        IEnumerable<(string Topic, int Index, long Offset)> wanted,
         TimeSpan timeout
     )
     {
-        var key = TopicKey.Named(topic);
-        var denial = node.CheckAccess(client, AclOperation.Delete, key);
-        var role = node.Partitions.RoleOf(topic);
         var counter = new RecordCounter(node.Time, CountingReadsMax);
-        return partitions.ConvertAll(wanted =>
-            denial is not null ? Refuse(denial.Code)
-            : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
-            : role.KindRefuses(TopicOperation.Trim, ExemptionOf(partition, wanted.Offset)) is { } fault ? Refuse(fault.Code)
-            : CountAndDelete(partition, wanted.Offset)
-        );
+        var started = new SortedDictionary<int, (Partition? Partition, Task<(ErrorCode Error, long LowWatermark)> Outcome)>();
+        // Start all deletions before the first wait, so that their replicas follow side by side, and one checkpoint covers them all.
+        foreach (var topic in wanted.Index().GroupBy(entry => entry.Item.Topic, StringComparer.Ordinal))
+        {
+            var key = TopicKey.Named(topic.Key);
+            var denial = node.CheckAccess(client, AclOperation.Delete, key);
+            var role = node.Partitions.RoleOf(topic.Key);
+            // Each advance rewrites a file, so a repeated partition advances only once, to its highest offset.
+            foreach (
+                var (place, (_, index, offset)) in topic.OrderByDescending(entry => (entry.Item.Offset == NoOffset, entry.Item.Offset))
+            )
+            {
+                var partition = node.Partitions.Find(key, index);
+                var outcome =
+                    denial is not null ? Refuse(denial.Code)
+                    : partition is null ? Refuse(node.Partitions.WhyMissing(key, index))
+                    : role.KindRefuses(TopicOperation.Trim, ExemptionOf(partition, offset)) is { } fault ? Refuse(fault.Code)
+                    : CountAndDelete(partition, offset);
+                started[place] = (partition, outcome);
+            }
+        }
+
+        var outcomes = await Task.WhenAll(started.Values.Select(deletion => deletion.Outcome));
+        foreach (var (place, (partition, _)) in started)
+        {
+            if (outcomes[place].Error == ErrorCode.None && !partition!.Log.TryCheckpointStart())
+                outcomes[place] = (ErrorCode.KafkaStorageError, NoOffset);
+        }
+
+        return outcomes;
 
         // After the deletion, only the remembered counts tell whether a group has missed records, or merely markers and gaps.
         Task<(ErrorCode Error, long LowWatermark)> CountAndDelete(Partition partition, long offset)
