@@ -132,12 +132,8 @@ internal static class ScramAlteration
 
     private static IEnumerable<IMetadataRecord> GrantRemovals(MetadataImage image, string user) =>
         [
-            .. from acl in image.Acls.ById
-            where UserGrants.Includes(user, acl.Value)
-            select new RemoveAccessControlEntryRecord { Id = acl.Key },
-            .. from quota in image.Quotas.All
-            where UserGrants.Includes(user, quota)
-            select QuotaImage.RecordOf(quota.Entity, quota.Key, rate: null),
+            .. from acl in image.Acls.GrantsOf(user) select new RemoveAccessControlEntryRecord { Id = acl.Key },
+            .. from quota in image.Quotas.GrantsOf(user) select QuotaImage.RecordOf(quota.Entity, quota.Key, rate: null),
         ];
 
     private static Change Delete(

@@ -10,9 +10,13 @@ namespace LogCluster.Metadata.Images;
 public sealed class AclImage
 {
     private readonly Lazy<AclSet> _set;
+    private readonly Lazy<ILookup<string, KeyValuePair<Uuid, Acl>>> _byPrincipal;
 
-    private AclImage(ImmutableSortedDictionary<Uuid, Acl> byId, AmqpCatalog catalog, Lazy<AclSet>? set = null) =>
+    private AclImage(ImmutableSortedDictionary<Uuid, Acl> byId, AmqpCatalog catalog, Lazy<AclSet>? set = null)
+    {
         (ById, Catalog, _set) = (byId, catalog, set ?? new(() => new AclSet(byId.Values)));
+        _byPrincipal = new(() => byId.ToLookup(entry => entry.Value.Principal, StringComparer.Ordinal));
+    }
 
     public static AclImage Empty { get; } = new(ImmutableSortedDictionary<Uuid, Acl>.Empty, AmqpCatalog.Empty);
 
@@ -22,6 +26,10 @@ public sealed class AclImage
 
     /// <summary>The ACL set used for authorization. It is built lazily, so replaying many records builds it only once.</summary>
     public AclSet Set => _set.Value;
+
+    /// <summary>Returns the ACLs that are deleted with a user, with their ids; see <see cref="UserGrants"/>.</summary>
+    public IEnumerable<KeyValuePair<Uuid, Acl>> GrantsOf(string user) =>
+        _byPrincipal.Value[$"{Principal.User(user)}"].Where(entry => UserGrants.Includes(user, entry.Value));
 
     /// <summary>Returns the image with an ACL or catalog record applied. Other records leave it unchanged.</summary>
     public AclImage With(IMetadataRecord record) =>

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Net;
 using LogCluster.Core.Security;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 
@@ -12,10 +13,12 @@ public sealed class QuotaImage
 
     private readonly ImmutableDictionary<(QuotaEntity Entity, string Key), double> _rates;
     private readonly Lazy<ILookup<string, QuotaEntity>> _byAddress;
+    private readonly Lazy<ILookup<string?, Quota>> _byUser;
 
     private QuotaImage(ImmutableDictionary<(QuotaEntity Entity, string Key), double> rates)
     {
         _rates = rates;
+        _byUser = new(() => All.ToLookup(quota => quota.Entity.User, StringComparer.Ordinal));
         // An IPv6 address has several spellings.
         _byAddress = new(() =>
             All.Select(quota => quota.Entity)
@@ -67,6 +70,9 @@ public sealed class QuotaImage
 
     public static QuotaEntity EntityOf(ClientQuotaRecord quota) =>
         QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName)));
+
+    /// <summary>Returns the quotas that are deleted with a user; see <see cref="UserGrants"/>.</summary>
+    public IEnumerable<Quota> GrantsOf(string user) => _byUser.Value[user].Where(quota => UserGrants.Includes(user, quota));
 
     /// <summary>Returns the records that recreate these quotas in a snapshot.</summary>
     public IEnumerable<IMetadataRecord> Records() => All.Select(quota => RecordOf(quota.Entity, quota.Key, quota.Rate));

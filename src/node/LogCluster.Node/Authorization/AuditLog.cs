@@ -33,10 +33,8 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
     public static IEnumerable<string> DescribeUserDeletion(string user, MetadataImage before) =>
         [
             $"deleted user/{user}",
-            .. from acl in before.Acls.ById.Values where UserGrants.Includes(user, acl) select $"deleted the ACL: {acl}",
-            .. from quota in before.Quotas.All
-            where UserGrants.Includes(user, quota)
-            select $"removed {quota.Key} of {quota.Entity}, which was {quota.Rate}",
+            .. from acl in before.Acls.GrantsOf(user) select $"deleted the ACL: {acl.Value}",
+            .. from quota in before.Quotas.GrantsOf(user) select $"removed {quota.Key} of {quota.Entity}, which was {quota.Rate}",
         ];
 
     /// <summary>Logs cancelled messages. Applications may cancel thousands per second, so these lines are limited like denials.</summary>
