@@ -30,7 +30,7 @@ var amqp = bug switch
     "confirms-a-failed-write" => new AmqpFailpoints { ConfirmsOnlyCommitted = false },
     "repeats-a-write-as-a-new-one" => new AmqpFailpoints { RetriesIdempotently = false },
     "drops-the-messages-of-a-lost-node" => new AmqpFailpoints { RequeuesForLostNodes = false },
-    "forgets-settlements-at-a-fail-over" => new AmqpFailpoints { RepeatsSettlements = false },
+    "forgets-settlements-at-a-failover" => new AmqpFailpoints { RepeatsSettlements = false },
     _ => null,
 };
 var queueProbe = amqp is not null ? new() { Injected = [amqp] } : LimitScenario.Probes.GetValueOrDefault(bug ?? "");
