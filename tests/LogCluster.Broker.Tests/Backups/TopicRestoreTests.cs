@@ -49,6 +49,31 @@ public sealed class TopicRestoreTests
     }
 
     [Fact]
+    public void A_restored_topic_keeps_its_start_offset_after_a_power_loss()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            await connection.TrimAsync(2);
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            await cluster.RestoreAsync(TopicNamed(Name));
+        });
+        cluster.Machine(1).Crash(powerLoss: true);
+        cluster.Kill(1);
+        cluster.Start(1);
+        cluster.Run(async () =>
+        {
+            Assert.Equal((ErrorCode.None, 2), await cluster.ListAsync(-2));
+            Assert.Equal(ValuesOf(2, 3), await cluster.ReadAsync(2));
+        });
+    }
+
+    [Fact]
     public void An_earlier_state_comes_under_another_name_and_never_over_the_topic()
     {
         using var cluster = WithBackup(1);

@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Storage.Checkpoints;
@@ -26,10 +27,71 @@ public sealed class DurableDeletionTests
             ("log.initial.task.delay.ms", "0"),
             ("log.retention.check.interval.ms", "1000")
         );
-        var nodes = Enumerable.Range(1, nodeCount).ToList();
         var leader = Fill(cluster, nodeCount, partitionCount: 1);
         cluster.Run(leader, async connection => Assert.Equal([offset], await DeleteAsync(connection, partitionCount: 1, offset)));
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(waitSeconds)));
+        AssertStartAfterCrash(cluster, nodeCount, leader, offset, isPowerLoss);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void A_deletion_fails_while_a_replica_has_no_space_for_its_checkpoint(int nodeCount)
+    {
+        using var cluster = TestCluster.Combined(nodeCount);
+        var leader = Fill(cluster, nodeCount, partitionCount: 1);
+        var faults = cluster.Machine((leader % nodeCount) + 1).Disk.Faults;
+        faults.IsFull = IsCheckpoint;
+        cluster.Run(leader, async connection =>
+        {
+            Assert.Equal([-1L], await DeleteAsync(connection, partitionCount: 1, offset: 2));
+            var retry = DeleteAsync(connection, partitionCount: 1, offset: 2);
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            faults.IsFull = null;
+            Assert.Equal([2L], await retry);
+        });
+        AssertStartAfterCrash(cluster, nodeCount, leader, offset: 2, isPowerLoss: true);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void A_deletion_of_whole_segments_requires_no_checkpoint(int nodeCount)
+    {
+        using var cluster = TestCluster.Combined(
+            nodeCount,
+            ("log.initial.task.delay.ms", "0"),
+            ("log.retention.check.interval.ms", "1000")
+        );
+        var leader = Fill(cluster, nodeCount, partitionCount: 1);
+        var faults = Enumerable.Range(1, nodeCount).Select(id => cluster.Machine(id).Disk.Faults).ToList();
+        faults.ForEach(disk => disk.IsFull = IsCheckpoint);
+        cluster.Run(leader, async connection => Assert.Equal([RecordCount], await DeleteAsync(connection, partitionCount: 1, RecordCount)));
+        faults.ForEach(disk => disk.IsFull = null);
+        AssertStartAfterCrash(cluster, nodeCount, leader, RecordCount, isPowerLoss: true);
+    }
+
+    /// <summary>As after retention, or after an attempt that a leader change interrupted.</summary>
+    [Fact]
+    public void Followers_checkpoint_a_start_offset_that_they_had_adopted_before_the_request()
+    {
+        using var cluster = TestCluster.Combined(3);
+        var leader = Fill(cluster, nodeCount: 3, partitionCount: 1);
+        cluster.Run(leader, async connection =>
+        {
+            Assert.Equal(ErrorCode.None, cluster.Node(leader).Replicas!.Partitions.Find("t", 0)!.DeleteBelow(2).Error);
+            await cluster.UntilAsync(() => Enumerable.Range(1, 3).All(id => cluster.LogOf(id).LogStartOffset == 2));
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            Assert.Equal([2L], await DeleteAsync(connection, partitionCount: 1, offset: 2));
+        });
+        AssertStartAfterCrash(cluster, nodeCount: 3, leader, offset: 2, isPowerLoss: false);
+    }
+
+    private static bool IsCheckpoint(string path) => path.Contains("-offset-checkpoint", StringComparison.Ordinal);
+
+    private static void AssertStartAfterCrash(TestCluster cluster, int nodeCount, int leader, long offset, bool isPowerLoss)
+    {
+        var nodes = Enumerable.Range(1, nodeCount).ToList();
         nodes.ForEach(id => cluster.Machine(id).Crash(isPowerLoss));
         nodes.ForEach(cluster.Kill);
 

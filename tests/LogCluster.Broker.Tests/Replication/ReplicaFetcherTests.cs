@@ -38,6 +38,7 @@ public sealed class ReplicaFetcherTests
             new ReplicaSource(Nodes.Self, Nodes.Leader, brokers, settings, client),
             settings,
             new ReplicationQuota(time, 1, Pause),
+            network,
             (_, _) => { },
             time,
             NullLogger.Instance

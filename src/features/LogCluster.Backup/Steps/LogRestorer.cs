@@ -111,7 +111,7 @@ internal sealed class LogRestorer
             || (lowWatermark is not null && await lowWatermark.WaitForAsync(_saved.StartOffset, ReplicationTimeout) != WaitOutcome.Reached)
         )
             throw ReplicasMissing();
-        if (!_partition.Log.TryCheckpointStart())
+        if (!_partition.Log.TryCheckpointStart(_node.Runtime.Time.MonotonicMs()))
             throw new RetryLaterException($"broker {_node.Self} cannot store the log start offset of {_partition.TopicPartition}");
     }
 

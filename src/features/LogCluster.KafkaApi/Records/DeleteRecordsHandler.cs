@@ -16,7 +16,7 @@ public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<D
     protected override IEnumerable<string> ChangesOf(DeleteRecordsRequest request, DeleteRecordsResponse response) =>
         from topic in request.Topics.Zip(response.Topics)
         from partition in topic.First.Partitions.Zip(topic.Second.Partitions)
-        where partition.Second.ErrorCode is ErrorCode.None or ErrorCode.RequestTimedOut
+        where partition.Second.ErrorCode is ErrorCode.None or ErrorCode.RequestTimedOut or ErrorCode.KafkaStorageError
         let offset = partition.First.Offset < 0 ? partition.Second.LowWatermark : partition.First.Offset
         select $"deleted records of topic/{topic.First.Name}, partition {partition.First.PartitionIndex}, "
             + $"before {(offset < 0 ? "the high watermark" : $"offset {offset}")}";

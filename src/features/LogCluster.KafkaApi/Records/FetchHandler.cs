@@ -140,6 +140,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         || read.Error != ErrorCode.None
         || read.Diverging is not null
         || read.PreferredReplica is not null
+        || read.RequiresDurableStart
         || read.HighWatermark != target.SentHighWatermark
         || read.LogStartOffset != target.SentLogStartOffset;
 

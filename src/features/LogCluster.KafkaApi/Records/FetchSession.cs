@@ -54,6 +54,7 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
         )
         {
             DurableOffset = wanted.DurableOffset >= 0 ? wanted.DurableOffset : null,
+            DurableStartOffset = wanted.DurableStartOffset >= 0 ? wanted.DurableStartOffset : null,
         };
 
     /// <summary>

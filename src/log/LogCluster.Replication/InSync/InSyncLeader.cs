@@ -233,14 +233,15 @@ internal sealed class InSyncLeader
     public void OnRejected() => _inSync = InSync.Revert();
 
     /// <summary>
-    /// Returns the lowest log start offset of the leader and its live replicas. An offline broker deletes its records after it restarts.
+    /// Returns the lowest of the leader's log start offset and the durable ones of its live replicas. An offline broker deletes its records
+    /// after it restarts.
     /// </summary>
     public long LowestLogStartOffset(long logStartOffset)
     {
         foreach (var follower in _followers)
         {
-            if (follower.LogStartOffset < logStartOffset && _parameters.Brokers.EligibleEpochOf(follower.Broker) is not null)
-                logStartOffset = follower.LogStartOffset;
+            if (follower.DurableStartOffset < logStartOffset && _parameters.Brokers.EligibleEpochOf(follower.Broker) is not null)
+                logStartOffset = follower.DurableStartOffset;
         }
 
         return logStartOffset;
@@ -280,6 +281,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 
     public long LogStartOffset { get; private set; } = Unknown;
 
+    /// <inheritdoc cref="ReplicaFetch.AcknowledgedStartOffset"/>
+    public long DurableStartOffset { get; private set; } = Unknown;
+
     /// <summary>
     /// The broker epoch under which the replica fetches (KIP-903); null before its first fetch, -1 from a broker that does not send it.
     /// </summary>
@@ -306,6 +310,7 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
             _lastProgressMs = monotonicMs;
         OnFetch(fetch.Offset, leaderEndOffset, monotonicMs, fetch.AcknowledgedOffset);
         (LogStartOffset, BrokerEpoch, LacksSpace) = (fetch.LogStartOffset, fetch.BrokerEpoch, fetch.LacksSpace);
+        DurableStartOffset = fetch.AcknowledgedStartOffset;
         return true;
     }
 

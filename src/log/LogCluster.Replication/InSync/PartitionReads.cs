@@ -99,7 +99,7 @@ public sealed class PartitionReads
         var found = new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null)
         {
             LogEndOffset = endOffset,
-            RequiresDurableStart = fetch.LogStartOffset < _partition.Backup.TrimmedOffset,
+            RequiresDurableStart = fetch.AcknowledgedStartOffset < _partition.Backup.TrimmedOffset,
         };
         try
         {

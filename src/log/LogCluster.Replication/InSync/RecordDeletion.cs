@@ -5,7 +5,7 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// DeleteRecords (KIP-107): the leader waits for its <see cref="StandbyHold"/>, advances its log start offset, and waits until all live
-/// replicas have followed. They checkpoint that offset first; the caller checkpoints the leader's, once for all its partitions.
+/// replicas have followed. They checkpoint that offset; the caller checkpoints the leader's, once for all its partitions.
 /// </summary>
 public static class RecordDeletion
 {
@@ -15,7 +15,7 @@ public static class RecordDeletion
     private const long NoOffset = -1;
 
     /// <summary>
-    /// Deletes the records below the offset. Returns the lowest log start offset of all live replicas. Errors: OFFSET_OUT_OF_RANGE beyond
+    /// Deletes the records below the offset on all live replicas, and returns the log start offset. Errors: OFFSET_OUT_OF_RANGE beyond
     /// the high watermark, POLICY_VIOLATION when the topic is not configured to delete, REQUEST_TIMED_OUT when a live replica takes longer;
     /// the leader has deleted the records then.
     /// </summary>
@@ -36,7 +36,7 @@ public static class RecordDeletion
             return (ErrorCode.None, partition.Log.LogStartOffset);
         return await lowWatermark.WaitForAsync(target, timeout) switch
         {
-            WaitOutcome.Reached => (ErrorCode.None, lowWatermark.Current),
+            WaitOutcome.Reached => (ErrorCode.None, partition.Log.LogStartOffset),
             WaitOutcome.TimedOut => (ErrorCode.RequestTimedOut, NoOffset),
             _ => (ErrorCode.NotLeaderOrFollower, NoOffset),
         };

@@ -28,6 +28,12 @@ public readonly record struct ReplicaFetch(
     /// <summary>The end of the replica's flushed records, if it fetches during a flush; otherwise null.</summary>
     public long? DurableOffset { get; init; }
 
+    /// <summary>The replica's checkpointed log start offset, if that is below <see cref="LogStartOffset"/>; otherwise null.</summary>
+    public long? DurableStartOffset { get; init; }
+
+    /// <summary>The offset below which this fetch acknowledges that all records are deleted.</summary>
+    public long AcknowledgedStartOffset => DurableStartOffset ?? LogStartOffset;
+
     /// <summary>The offset below which this fetch acknowledges all records.</summary>
     public long AcknowledgedOffset => Math.Min(Offset, DurableOffset ?? Offset);
 }

@@ -112,7 +112,7 @@ internal sealed class DirectoryLogs
             }
         );
         log.TopicId = PartitionMetadata.Read(Disk, directory);
-        (log.Truncation.CheckpointStale, log.StartCheckpoint) = (Checkpoints.Write, Checkpoints.WriteStartOf);
+        (log.Truncation.CheckpointStale, log.StartCheckpoint) = (Checkpoints.Write, Checkpoints.TryWriteStartOf);
         if (log.RecoveryReport is { DamagedFiles.Count: > 0 } or { BytesTruncated: > 0 } or { HeadersCorrected: > 0 })
             _observer?.OnDamaged(log);
         return log;
@@ -164,7 +164,7 @@ internal sealed class DirectoryLogs
             }
         );
         log.TopicId = closed.TopicId;
-        (log.Truncation.CheckpointStale, log.StartCheckpoint) = (Checkpoints.Write, Checkpoints.WriteStartOf);
+        (log.Truncation.CheckpointStale, log.StartCheckpoint) = (Checkpoints.Write, Checkpoints.TryWriteStartOf);
         return log;
     }
 

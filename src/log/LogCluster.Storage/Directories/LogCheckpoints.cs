@@ -8,9 +8,12 @@ namespace LogCluster.Storage.Directories;
 /// </summary>
 internal sealed class LogCheckpoints
 {
+    /// <summary>The pause after a failed write of start offsets, so that the logs of one request share that attempt.</summary>
+    private const long BackoffMs = 250;
+
     private readonly Lock _writing = new();
 
-    /// <summary>Orders the callers of <see cref="WriteStartOf"/>, so that they share a write. Taken before all other locks.</summary>
+    /// <summary>Orders the callers of <see cref="TryWriteStartOf"/>, so that they share a write. Taken before all other locks.</summary>
     private readonly Lock _trimming = new();
     private readonly IDisk _disk;
     private readonly string _directory;
@@ -28,6 +31,11 @@ internal sealed class LogCheckpoints
     private Dictionary<TopicPartition, long> _coveredStarts = [];
     private bool _hasCompacted;
     private int _removedCount;
+    private long _nextAttemptMs = long.MinValue;
+
+    /// <summary>The sequence numbers of the last listing of the logs, and of the listing that the files contain.</summary>
+    private long _lastListing;
+    private long _writtenListing;
 
     /// <summary>Reads the checkpoint files of a log directory.</summary>
     /// <param name="logs">Returns the logs that the directory has now.</param>
@@ -81,9 +89,13 @@ internal sealed class LogCheckpoints
         {
             removedCount = Volatile.Read(ref _removedCount);
             // A log that is truncated after its offsets were read calls this method itself, and writes after this call.
+            var listing = Interlocked.Increment(ref _lastListing);
             var (logs, unopened) = (_logs(), _unopened());
             lock (_writing)
             {
+                // A later call has overtaken this one, and may have stored logs that this listing lacks.
+                if (listing < _writtenListing)
+                    continue;
                 var covered = logs.DistinctBy(log => log.Partition).ToDictionary(log => log.Partition, log => log.LogStartOffset);
                 var starts = logs.Where(log => log.LogStartOffset != log.View.BaseOffset || log.Config.IsTiered)
                     .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
@@ -94,20 +106,33 @@ internal sealed class LogCheckpoints
                     unopened
                 );
                 Write(OffsetCheckpoint.LogStartFile, starts, unopened);
-                Volatile.Write(ref _coveredStarts, covered);
                 WriteCompactedOffsets(logs, unopened);
                 _withOffsets = [.. logs.Select(log => log.Partition), .. unopened];
+                _writtenListing = listing;
+                Volatile.Write(ref _coveredStarts, covered);
             }
         } while (removedCount != Volatile.Read(ref _removedCount));
     }
 
-    /// <summary>Writes the checkpoints, unless they already cover this log's start offset.</summary>
-    public void WriteStartOf(PartitionLog log)
+    /// <summary>Writes the checkpoints, unless they already cover this log's start offset. Returns false after an I/O error.</summary>
+    public bool TryWriteStartOf(PartitionLog log, long monotonicMs)
     {
         lock (_trimming)
         {
-            if (Volatile.Read(ref _coveredStarts).GetValueOrDefault(log.Partition) < log.LogStartOffset)
+            if (Volatile.Read(ref _coveredStarts).GetValueOrDefault(log.Partition) >= log.LogStartOffset)
+                return true;
+            if (monotonicMs < _nextAttemptMs)
+                return false;
+            try
+            {
                 Write();
+                return true;
+            }
+            catch (IOException)
+            {
+                _nextAttemptMs = monotonicMs + BackoffMs;
+                return false;
+            }
         }
     }
 

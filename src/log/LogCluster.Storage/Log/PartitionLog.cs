@@ -26,8 +26,9 @@ public sealed class PartitionLog : IDisposable
         (_local, Marks, RecoveryReport) = (local, marks, report);
         Journal = new JournalLink(this, local);
         Flusher = new LogFlusher(local, Journal);
-        Truncation = new LogTruncation(local, Journal);
-        Retention = new LogRetention(local);
+        DurableStart = new DurableStart(local);
+        Truncation = new LogTruncation(local, Journal, DurableStart);
+        Retention = new LogRetention(local, DurableStart);
         Swaps = new SegmentSwaps(local, marks);
         Tier = new LogTier(this, local);
         _addAborted = (transaction, lastStableOffset) =>
@@ -52,6 +53,8 @@ public sealed class PartitionLog : IDisposable
     public JournalLink Journal { get; }
 
     public LogRetention Retention { get; }
+
+    public DurableStart DurableStart { get; }
 
     public LogTier Tier { get; }
 
@@ -455,26 +458,27 @@ public sealed class PartitionLog : IDisposable
     public void Flush() => Flusher.Flush();
 
     /// <summary>The log directory's callback that checkpoints the start offset of a log.</summary>
-    internal Action<PartitionLog>? StartCheckpoint { get; set; }
+    internal Func<PartitionLog, long, bool>? StartCheckpoint { get; set; }
 
     /// <summary>
     /// Makes the log start offset durable. One checkpoint covers all logs of the directory, so advance them all first. Returns false after
-    /// an I/O error. A full disk is no error, because deleting records must be able to free it; a later checkpoint then stores the offset.
+    /// an I/O error. On a full disk, retry once maintenance has deleted the segments below that offset.
     /// </summary>
-    public bool TryCheckpointStart()
+    public bool TryCheckpointStart(long monotonicMs)
     {
-        Retention.DurableStartOffset = LogStartOffset;
         try
         {
-            // Recovery reports a log that ends below its start offset as damaged.
-            if (RecoveryPoint < LogStartOffset)
-                Flush();
-            StartCheckpoint?.Invoke(this);
-            return true;
+            return DurableStart.TryStore(() =>
+            {
+                // Recovery reports a log that ends below its start offset as damaged.
+                if (RecoveryPoint < LogStartOffset)
+                    Flush();
+                return StartCheckpoint?.Invoke(this, monotonicMs) ?? true;
+            });
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            return e is IOException fault && DiskFull.Is(fault);
+            return false;
         }
     }
 

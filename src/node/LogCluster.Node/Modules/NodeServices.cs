@@ -80,7 +80,7 @@ public sealed class NodeServices
         Listeners = new(runtime, Gate, Quotas);
         Clients = new(Listeners, authorizer);
         Fetch = new(context, new(node.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes, node.Live);
-        Deletion = new(context);
+        Deletion = new(context, runtime.Network);
     }
 
     public NodeSettings Settings { get; }

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Groups;
 using LogCluster.Replication.InSync;
@@ -11,12 +12,14 @@ namespace LogCluster.Node.Records;
 /// Deletes records on behalf of clients of any protocol (KIP-107), which requires DELETE on the topic. The topic's
 /// <see cref="TopicRole"/> must permit it. Thread-safe.
 /// </summary>
-public sealed class DeletionService(RecordContext node)
+public sealed class DeletionService(RecordContext node, INetwork network)
 {
     private const long NoOffset = -1;
 
     /// <summary>Limits the reads with which a request counts its records, a few kilobytes each.</summary>
     private const int CountingReadsMax = 500;
+
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
     /// Deletes records by advancing the log start offsets, and returns one result per entry. A success means that the leader and all live
@@ -29,6 +32,7 @@ public sealed class DeletionService(RecordContext node)
         TimeSpan timeout
     )
     {
+        var startedAt = node.Time.GetTimestamp();
         var counter = new RecordCounter(node.Time, CountingReadsMax);
         var started = new SortedDictionary<int, (Partition? Partition, Task<(ErrorCode Error, long LowWatermark)> Outcome)>();
         // Start all deletions before the first wait, so that their replicas follow side by side, and one checkpoint covers them all.
@@ -53,11 +57,10 @@ public sealed class DeletionService(RecordContext node)
         }
 
         var outcomes = await Task.WhenAll(started.Values.Select(deletion => deletion.Outcome));
-        foreach (var (place, (partition, _)) in started)
-        {
-            if (outcomes[place].Error == ErrorCode.None && !partition!.Log.TryCheckpointStart())
-                outcomes[place] = (ErrorCode.KafkaStorageError, NoOffset);
-        }
+        var deleted = started.Where(entry => outcomes[entry.Key].Error == ErrorCode.None).ToList();
+        var failed = await CheckpointAsync(deleted.Select(entry => entry.Value.Partition!), startedAt, timeout);
+        foreach (var (place, _) in deleted.Where(entry => failed.Contains(entry.Value.Partition!)))
+            outcomes[place] = (ErrorCode.KafkaStorageError, NoOffset);
 
         return outcomes;
 
@@ -68,6 +71,25 @@ public sealed class DeletionService(RecordContext node)
                 counter.Count(partition, 0, offset == NoOffset ? partition.HighWatermark.Current : offset);
             return RecordDeletion.DeleteAsync(partition, offset, timeout).AsTask();
         }
+    }
+
+    /// <summary>
+    /// Checkpoints the log start offsets, and returns the partitions for which that failed. Retries until the timeout, because a full disk
+    /// has space again once maintenance has deleted the segments.
+    /// </summary>
+    private async Task<HashSet<Partition>> CheckpointAsync(IEnumerable<Partition> partitions, long startedAt, TimeSpan timeout)
+    {
+        var pending = partitions.Where(partition => !partition.Log.DurableStart.IsCurrent).ToHashSet();
+        while (pending.Count > 0)
+        {
+            await network.OffloadAsync(() => pending.RemoveWhere(partition => partition.Log.TryCheckpointStart(node.Time.MonotonicMs())));
+            var mayRecover = pending.Any(partition => partition is { IsClosed: false, IsOffline: false });
+            if (!mayRecover || node.Time.GetElapsedTime(startedAt) + RetryInterval >= timeout)
+                break;
+            await Task.Delay(RetryInterval, node.Time);
+        }
+
+        return pending;
     }
 
     private static Exemption ExemptionOf(Partition partition, long offset) =>

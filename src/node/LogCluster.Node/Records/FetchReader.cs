@@ -145,6 +145,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         )
         {
             DurableOffset = target.Wanted.DurableOffset,
+            DurableStartOffset = target.Wanted.DurableStartOffset,
         };
         var throttle =
             partition.Settings.IsGrowing ? replicas.Throttles.Growth

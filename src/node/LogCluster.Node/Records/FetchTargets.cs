@@ -229,6 +229,9 @@ public readonly record struct FetchPosition(
 {
     /// <inheritdoc cref="ReplicaFetch.DurableOffset"/>
     public long? DurableOffset { get; init; }
+
+    /// <inheritdoc cref="ReplicaFetch.DurableStartOffset"/>
+    public long? DurableStartOffset { get; init; }
 }
 
 /// <summary>The partition of a fetch: named by topic id from version 13 on, by topic name before.</summary>

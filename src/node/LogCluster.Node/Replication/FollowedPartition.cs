@@ -47,14 +47,4 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
         get => _isSeekingBucket;
         set => _isSeekingBucket = value;
     }
-
-    /// <summary>Whether a DeleteRecords request waits for this replica's log start offset, which is not durable yet.</summary>
-    public bool RequiresDurableStart { get; set; }
-
-    /// <summary>Checkpoints the log start offset if the leader requires it. After a failure, the next fetch must not report it.</summary>
-    public bool TryCheckpointStart()
-    {
-        RequiresDurableStart = RequiresDurableStart && !partition.Log.TryCheckpointStart();
-        return !RequiresDurableStart;
-    }
 }

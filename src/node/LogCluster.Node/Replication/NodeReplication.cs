@@ -69,6 +69,7 @@ public sealed class NodeReplication : IDisposable
             self,
             _brokers,
             runtime.ToBrokers,
+            runtime.Network,
             fetching,
             Quotas.Follower,
             _recovery.ReportFailure,

@@ -20,6 +20,7 @@ internal sealed partial class ReplicaFetcher(
     ReplicaSource source,
     FetcherSettings settings,
     ReplicationQuota quota,
+    INetwork network,
     Action<Partition, Exception> failed,
     TimeProvider time,
     ILogger logger
@@ -40,6 +41,7 @@ internal sealed partial class ReplicaFetcher(
     private readonly Dictionary<TopicIdPartition, FollowedPartition> _followed = [];
     private readonly PartitionQueue _outdated = new();
     private readonly UnsyncedPartitions _unsynced = new(time);
+    private readonly StartCheckpoints _startCheckpoints = new(network, failed, time);
     private readonly FetcherSession _session = new();
     private readonly RetryTimer _backoff = new(time, settings.BackoffMax);
     private volatile bool _isStopping;
@@ -61,6 +63,7 @@ internal sealed partial class ReplicaFetcher(
         source.Dispose();
         if (_loop is not null)
             await _loop;
+        await _startCheckpoints.Completion;
     }
 
     public void Disconnect() => source.Disconnect();
@@ -150,12 +153,8 @@ internal sealed partial class ReplicaFetcher(
             {
                 (followed.FetchOffset, followed.RequestedAtMs) = (position.Offset, time.WallClockMs());
                 var wanted = source.Describe(key.Partition, position);
-                if (!followed.TryCheckpointStart())
-                {
-                    wanted.LogStartOffset = 0;
-                    _outdated.Add(key);
-                }
-
+                if (followed.Partition.Log.DurableStart.Offset is var durableStart && durableStart < position.LogStartOffset)
+                    wanted.DurableStartOffset = durableStart;
                 if (followed.FetchesAhead)
                     wanted.DurableOffset = followed.Partition.Log.Journal.AcknowledgeableOffset;
                 if (followed.Partition.Faults.LacksSpace)
@@ -262,6 +261,7 @@ internal sealed partial class ReplicaFetcher(
             _unreachableSince = null;
             _unsynced.OnResponse(_outdated);
             await HandleAsync(response.Body);
+            await _startCheckpoints.StartAsync();
             if (!_unsynced.IsEmpty)
                 await _unsynced.WaitAsync();
         }
@@ -288,8 +288,8 @@ internal sealed partial class ReplicaFetcher(
                     continue;
                 _outdated.Add(key);
                 source.OnResult(answer.ErrorCode);
-                followed.RequiresDurableStart |= answer.RequiresDurableStart;
                 await TryAppendAsync(followed, answer);
+                _startCheckpoints.OnFetched(followed.Partition, answer.RequiresDurableStart);
                 if (!followed.Partition.IsSynced)
                     _unsynced.Add(followed, answer.MayFetchAhead);
                 if (++taken % PartitionsPerTurnMax == 0)

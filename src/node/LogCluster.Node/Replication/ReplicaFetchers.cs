@@ -15,6 +15,7 @@ internal sealed class ReplicaFetchers(
     NodeId self,
     ImageBrokers brokers,
     IDialer dialer,
+    INetwork network,
     FetcherSettings settings,
     ReplicationQuota quota,
     Action<Partition, Exception> failed,
@@ -115,10 +116,8 @@ internal sealed class ReplicaFetchers(
         if (_fetchers.TryGetValue((source, index), out var known))
             return known;
         var client = new PeerClient(dialer, $"broker-{self}-fetcher-{index}", time);
-        var fetcher = new ReplicaFetcher(new ReplicaSource(self, source, brokers, settings, client), settings, quota, failed, time, logger)
-        {
-            Interleave = Interleave,
-        };
+        var leader = new ReplicaSource(self, source, brokers, settings, client);
+        var fetcher = new ReplicaFetcher(leader, settings, quota, network, failed, time, logger) { Interleave = Interleave };
         _fetchers.Add((source, index), fetcher);
         if (_isStarted)
             fetcher.Start(loops, dialer);

@@ -6,19 +6,13 @@ namespace LogCluster.Storage;
 public sealed class LogRetention
 {
     private readonly LocalLog _log;
+    private readonly DurableStart _durableStart;
 
-    internal LogRetention(LocalLog log) => (_log, AppendTimes, DurableStartOffset) = (log, new(log), log.View.LogStartOffset);
+    internal LogRetention(LocalLog log, DurableStart durableStart) => (_log, _durableStart, AppendTimes) = (log, durableStart, new(log));
 
     public AppendTimes AppendTimes { get; }
 
     public RemovalNotes Removals { get; } = new();
-
-    /// <summary>The offset below which records must not return after a crash.</summary>
-    internal long DurableStartOffset
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
 
     /// <summary>
     /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only
@@ -213,7 +207,7 @@ public sealed class LogRetention
         var startOffset = _log.View.LogStartOffset;
         Invariant.Check(!_log.Config.IsTiered || kept[0].BaseOffset <= Math.Max(startOffset, _log.CopiedEndOffset));
         // The next checkpoint may omit this log, so the renames must be durable first.
-        if (!_log.Config.IsTiered && deleted[0].BaseOffset < DurableStartOffset)
+        if (!_log.Config.IsTiered && deleted[0].BaseOffset < _durableStart.RequiredOffset)
             _log.Files.Disk.FlushDirectory(_log.Files.Directory);
         _log.PublishWith(_log.Config.IsTiered ? startOffset : Math.Max(startOffset, kept[0].BaseOffset), kept);
         _log.Files.Segments.Delete(deleted, _log.Config);

@@ -4,7 +4,7 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>Truncates the end of a log, and rebuilds the leader epochs and producer state for the remaining records. Thread-safe.</summary>
-internal sealed class LogTruncation(LocalLog log, JournalLink journal)
+internal sealed class LogTruncation(LocalLog log, JournalLink journal, DurableStart durableStart)
 {
     /// <summary>
     /// The log directory's callback for rewriting checkpoints after a truncation lowered the recovery point or log start offset. It runs
@@ -61,6 +61,8 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
             var (recoveryPoint, logStartOffset) = (log.Files.Unflushed.RecoveryPoint, log.View.LogStartOffset);
             log.Files.Unflushed.OnTruncating();
             log.ChangeOrFail(change);
+            if (log.View.LogStartOffset < logStartOffset)
+                durableStart.OnLowered();
             isCheckpointStale = log.Files.Unflushed.RecoveryPoint < recoveryPoint || log.View.LogStartOffset < logStartOffset;
         }
 
