@@ -28,6 +28,11 @@ public interface INetwork : IDialer
         return step();
     }
 
+    /// <summary>
+    /// Runs a step that waits for the disk on the thread pool, where it delays no event loop. A network without an event loop only yields.
+    /// </summary>
+    Task<T> RunBlockingAsync<T>(Func<T> step) => OffloadAsync(step);
+
     /// <summary>Whether this network has an event loop that supports <see cref="Watch"/>.</summary>
     bool CanWatch => false;
 

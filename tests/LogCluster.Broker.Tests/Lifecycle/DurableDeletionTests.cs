@@ -87,6 +87,26 @@ public sealed class DurableDeletionTests
         AssertStartAfterCrash(cluster, nodeCount: 3, leader, offset: 2, isPowerLoss: false);
     }
 
+    [Fact]
+    public void A_repeated_deletion_waits_for_a_replica_that_has_returned()
+    {
+        using var cluster = TestCluster.Combined(3);
+        var leader = Fill(cluster, nodeCount: 3, partitionCount: 1);
+        var follower = (leader % 3) + 1;
+        cluster.Stop(follower);
+        cluster.Run(leader, async connection => Assert.Equal([2L], await DeleteAsync(connection, partitionCount: 1, offset: 2)));
+        var faults = cluster.Machine(follower).Disk.Faults;
+        faults.IsFull = path => path.Contains(OffsetCheckpoint.LogStartFile, StringComparison.Ordinal);
+        cluster.Start(follower);
+        cluster.Run(leader, async connection =>
+        {
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal([-1L], await DeleteAsync(connection, partitionCount: 1, offset: 2));
+            faults.IsFull = null;
+            Assert.Equal([2L], await DeleteAsync(connection, partitionCount: 1, offset: 2));
+        });
+    }
+
     private static bool IsCheckpoint(string path) => path.Contains("-offset-checkpoint", StringComparison.Ordinal);
 
     private static void AssertStartAfterCrash(TestCluster cluster, int nodeCount, int leader, long offset, bool isPowerLoss)

@@ -55,8 +55,10 @@ public sealed class LogCheckpointsTests
         Assert.All(logs, log => Assert.True(log.TryCheckpointStart(monotonicMs: 1_000)));
     }
 
-    [Fact]
-    public void Segments_that_retention_deleted_before_the_checkpoint_stay_deleted()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Segments_that_retention_deleted_before_the_checkpoint_stay_deleted(bool isKilledBetween)
     {
         // Each power loss keeps a random part of what is unflushed.
         for (var index = 0; index < 20; index++)
@@ -65,6 +67,12 @@ public sealed class LogCheckpointsTests
             var startOffset = log.View.Segments[^1].BaseOffset;
             log.Retention.AdvanceLogStartOffset(startOffset);
             Assert.NotEqual(0, log.Retention.DeleteOldSegments(log.LogEndOffset, TestBatch.StartMs));
+            if (isKilledBetween)
+            {
+                _disk.Crash(SimulatedDiskCrash.ProcessKill);
+                log = Open().Find(log.Partition)!;
+            }
+
             Assert.True(log.TryCheckpointStart(monotonicMs: 0));
             _disk.Crash(SimulatedDiskCrash.PowerLoss);
             _directory = Open();

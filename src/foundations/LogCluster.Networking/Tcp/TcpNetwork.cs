@@ -22,6 +22,8 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
 
     public Task<T> OffloadAsync<T>(Func<T> step) => EventLoop.Bulk.Value.OffloadAsync(step);
 
+    public Task<T> RunBlockingAsync<T>(Func<T> step) => Task.Run(step);
+
     public bool CanWatch => true;
 
     public IDisposable Watch(int descriptor, Action signalled) => new EventWatch(Loop.Value, descriptor, signalled);

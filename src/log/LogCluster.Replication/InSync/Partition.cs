@@ -520,7 +520,10 @@ public sealed class Partition
                 if (leader.ReplicaCount == 1)
                     return (refused, target, null);
                 _lowWatermark ??= new OffsetMonitor(_context.Time);
-                _lowWatermark.Advance(leader.LowestLogStartOffset(Log.LogStartOffset));
+                var lowest = leader.LowestLogStartOffset(Log.LogStartOffset);
+                // The low watermark falls if a replica has returned since the last request.
+                _lowWatermark.Reset(Math.Min(lowest, _lowWatermark.Current));
+                _lowWatermark.Advance(lowest);
                 return (refused, target, _lowWatermark);
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)

@@ -31,11 +31,8 @@ internal sealed class LogCheckpoints
     private Dictionary<TopicPartition, long> _coveredStarts = [];
     private bool _hasCompacted;
     private int _removedCount;
+    private int _writeCount;
     private long _nextAttemptMs = long.MinValue;
-
-    /// <summary>The sequence numbers of the last listing of the logs, and of the listing that the files contain.</summary>
-    private long _lastListing;
-    private long _writtenListing;
 
     /// <summary>Reads the checkpoint files of a log directory.</summary>
     /// <param name="logs">Returns the logs that the directory has now.</param>
@@ -84,34 +81,42 @@ internal sealed class LogCheckpoints
     /// <summary>Writes the recovery points and log start offsets. Repeats if a log is removed concurrently.</summary>
     public void Write()
     {
-        int removedCount;
-        do
+        while (true)
         {
-            removedCount = Volatile.Read(ref _removedCount);
+            var (removedCount, writeCount) = (Volatile.Read(ref _removedCount), Volatile.Read(ref _writeCount));
             // A log that is truncated after its offsets were read calls this method itself, and writes after this call.
-            var listing = Interlocked.Increment(ref _lastListing);
             var (logs, unopened) = (_logs(), _unopened());
             lock (_writing)
             {
-                // A later call has overtaken this one, and may have stored logs that this listing lacks.
-                if (listing < _writtenListing)
+                // Another call has written meanwhile, perhaps for a new log that this list lacks.
+                if (writeCount != _writeCount)
                     continue;
-                var covered = logs.DistinctBy(log => log.Partition).ToDictionary(log => log.Partition, log => log.LogStartOffset);
-                var starts = logs.Where(log => log.LogStartOffset != log.View.BaseOffset || log.Config.IsTiered)
-                    .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
-                    .ToList();
-                Write(
-                    OffsetCheckpoint.RecoveryPointFile,
-                    logs.Select(log => KeyValuePair.Create(log.Partition, log.RecoveryPoint)),
-                    unopened
-                );
-                Write(OffsetCheckpoint.LogStartFile, starts, unopened);
-                WriteCompactedOffsets(logs, unopened);
-                _withOffsets = [.. logs.Select(log => log.Partition), .. unopened];
-                _writtenListing = listing;
-                Volatile.Write(ref _coveredStarts, covered);
+                try
+                {
+                    WriteOffsets(logs, unopened);
+                }
+                finally
+                {
+                    Interlocked.Increment(ref _writeCount);
+                }
             }
-        } while (removedCount != Volatile.Read(ref _removedCount));
+
+            if (removedCount == Volatile.Read(ref _removedCount))
+                return;
+        }
+    }
+
+    private void WriteOffsets(IReadOnlyList<PartitionLog> logs, HashSet<TopicPartition> unopened)
+    {
+        var covered = logs.DistinctBy(log => log.Partition).ToDictionary(log => log.Partition, log => log.LogStartOffset);
+        var starts = logs.Where(log => log.LogStartOffset != log.View.BaseOffset || log.Config.IsTiered)
+            .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
+            .ToList();
+        Write(OffsetCheckpoint.RecoveryPointFile, logs.Select(log => KeyValuePair.Create(log.Partition, log.RecoveryPoint)), unopened);
+        Write(OffsetCheckpoint.LogStartFile, starts, unopened);
+        Volatile.Write(ref _coveredStarts, covered);
+        WriteCompactedOffsets(logs, unopened);
+        _withOffsets = [.. logs.Select(log => log.Partition), .. unopened];
     }
 
     /// <summary>Writes the checkpoints, unless they already cover this log's start offset. Returns false after an I/O error.</summary>

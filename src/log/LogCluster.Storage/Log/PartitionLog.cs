@@ -21,12 +21,12 @@ public sealed class PartitionLog : IDisposable
     private readonly LocalLog _local;
     private readonly Action<CompletedTransaction, long> _addAborted;
 
-    private PartitionLog(LocalLog local, CompactionMarks marks, LogRecoveryReport report)
+    private PartitionLog(LocalLog local, CompactionMarks marks, LogRecoveryReport report, long checkpointedStartOffset)
     {
         (_local, Marks, RecoveryReport) = (local, marks, report);
         Journal = new JournalLink(this, local);
         Flusher = new LogFlusher(local, Journal);
-        DurableStart = new DurableStart(local);
+        DurableStart = new DurableStart(local, checkpointedStartOffset);
         Truncation = new LogTruncation(local, Journal, DurableStart);
         Retention = new LogRetention(local, DurableStart);
         Swaps = new SegmentSwaps(local, marks);
@@ -47,7 +47,8 @@ public sealed class PartitionLog : IDisposable
         // Recovery may have truncated compacted records. New records at those offsets are not compacted.
         var compactedOffset = options.CompactedOffset is { } offset ? Math.Min(offset, loaded.LogEndOffset) : (long?)null;
         var local = new LocalLog(disk, directory, partition, config, loaded) { CompactedOffset = compactedOffset };
-        return new PartitionLog(local, new CompactionMarks(local, loaded.HasCompactionMark, options.MarkIdBase), loaded.Report);
+        var marks = new CompactionMarks(local, loaded.HasCompactionMark, options.MarkIdBase);
+        return new PartitionLog(local, marks, loaded.Report, options.LogStartOffset);
     }
 
     public JournalLink Journal { get; }

@@ -82,7 +82,9 @@ public sealed class DeletionService(RecordContext node, INetwork network)
         var pending = partitions.Where(partition => !partition.Log.DurableStart.IsCurrent).ToHashSet();
         while (pending.Count > 0)
         {
-            await network.OffloadAsync(() => pending.RemoveWhere(partition => partition.Log.TryCheckpointStart(node.Time.MonotonicMs())));
+            await network.RunBlockingAsync(() =>
+                pending.RemoveWhere(partition => partition.Log.TryCheckpointStart(node.Time.MonotonicMs()))
+            );
             var mayRecover = pending.Any(partition => partition is { IsClosed: false, IsOffline: false });
             if (!mayRecover || node.Time.GetElapsedTime(startedAt) + RetryInterval >= timeout)
                 break;

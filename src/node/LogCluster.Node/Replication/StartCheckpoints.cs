@@ -34,7 +34,7 @@ internal sealed class StartCheckpoints(INetwork network, Action<Partition, Excep
         if (_due.Count == 0 || !Completion.IsCompleted)
             return;
         (var due, _due) = (_due, []);
-        Completion = network.OffloadAsync(() => due.Count(TryCheckpoint));
+        Completion = network.RunBlockingAsync(() => due.Count(TryCheckpoint));
         _ = await Completion.CompletesWithinAsync(WaitMax, time);
     }
 

@@ -14,7 +14,12 @@ public sealed class DurableStart
     private readonly LocalLog _log;
     private long _truncationCount;
 
-    internal DurableStart(LocalLog log) => (_log, Offset, RequiredOffset) = (log, log.View.LogStartOffset, log.View.LogStartOffset);
+    /// <summary>Trusts only the checkpointed offset, because a killed process may have left the removal of segments unflushed.</summary>
+    internal DurableStart(LocalLog log, long checkpointedOffset)
+    {
+        _log = log;
+        Offset = RequiredOffset = Math.Min(checkpointedOffset, log.View.LogStartOffset);
+    }
 
     /// <summary>The offset below which no record can return after a crash. At most the log start offset.</summary>
     public long Offset
