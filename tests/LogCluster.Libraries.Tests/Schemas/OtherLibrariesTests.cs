@@ -185,7 +185,7 @@ public sealed class OtherLibrariesTests
 public sealed class RecentSuiteTheoryAttribute : TheoryAttribute
 {
     public RecentSuiteTheoryAttribute() =>
-        Skip = Directory.Exists($"{Root}/tests/draft2020-12") ? null : "Set JSON_SCHEMA_TEST_SUITE to a clone of JSON-Schema-Test-Suite.";
+        Skip = Directory.Exists($"{Root}/tests/draft2020-12") ? null : "Set JSON_SCHEMA_TEST_SUITE; see tests/README.md.";
 
     public static string Root => Environment.GetEnvironmentVariable("JSON_SCHEMA_TEST_SUITE") ?? "/usr/share/json-schema-test-suite";
 }
