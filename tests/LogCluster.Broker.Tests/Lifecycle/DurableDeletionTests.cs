@@ -1,3 +1,4 @@
+using LogCluster.Admin.Operations;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
@@ -105,6 +106,25 @@ public sealed class DurableDeletionTests
             faults.IsFull = null;
             Assert.Equal([2L], await DeleteAsync(connection, partitionCount: 1, offset: 2));
         });
+    }
+
+    [Fact]
+    public void Logctl_completes_a_trim_that_failed_after_hiding_the_records()
+    {
+        using var cluster = TestCluster.Combined(1);
+        Fill(cluster, nodeCount: 1, partitionCount: 1);
+        cluster.Machine(1).Disk.Faults.IsFull = IsCheckpoint;
+        cluster.Run(1, async connection => Assert.Equal([-1L], await DeleteAsync(connection, partitionCount: 1, offset: 2)));
+        cluster.Machine(1).Disk.Faults.IsFull = null;
+        cluster.Run(async () =>
+        {
+            using var admin = cluster.OpenAdmin(1);
+            var trim = new TopicTrim(admin);
+            var plan = await trim.PlanAsync(new() { [new("t", 0)] = 2 });
+            Assert.Empty(plan.Moves);
+            (await trim.ApplyAsync(plan)).RequireComplete();
+        });
+        AssertStartAfterCrash(cluster, nodeCount: 1, leader: 1, offset: 2, isPowerLoss: false);
     }
 
     private static bool IsCheckpoint(string path) => path.Contains("-offset-checkpoint", StringComparison.Ordinal);

@@ -77,13 +77,28 @@ public sealed class TopicTrim(AdminClient admin)
         );
         await uncommitted.RunAsync();
         var failed = new SortedDictionary<TopicPartition, string>(uncommitted.Failed);
-        foreach (var (id, error) in errors)
+        var unconfirmed = await ConfirmUnchangedAsync(plan);
+        foreach (var (id, error) in errors.Concat(unconfirmed))
             failed[id] = TopicClient.DescribeTrimError(error);
-        return new(targets.Count, committed.ExceptBy(errors.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary(), failed)
+        var attemptCount = targets.Count + unconfirmed.Count;
+        return new(attemptCount, committed.ExceptBy(errors.Keys, start => start.Key).Concat(uncommitted.Starts).ToDictionary(), failed)
         {
             HasTimedOut = uncommitted.HasTimedOut,
             GroupProblems = [.. groups.SelectMany(group => group.Problems)],
         };
+    }
+
+    /// <summary>
+    /// Repeats the deletion where the log already starts at the target, and returns the errors. An earlier trim may have hidden those
+    /// records, and then failed to checkpoint that on all replicas.
+    /// </summary>
+    private async Task<Dictionary<TopicPartition, ErrorCode>> ConfirmUnchangedAsync(TrimPlan plan)
+    {
+        var starts = plan
+            .Partitions.Where(move => move.From > 0 && move.To == move.From)
+            .ToDictionary(move => move.Partition, move => move.To!.Value);
+        // A topic that rejects trims has had none.
+        return (await admin.Topics.TrimAsync(new(starts))).Where(error => error.Value != ErrorCode.PolicyViolation).ToDictionary();
     }
 
     /// <summary>Deletes the records below committed offsets, and returns the errors. The groups are paused only meanwhile.</summary>
