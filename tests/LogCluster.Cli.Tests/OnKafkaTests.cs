@@ -49,7 +49,7 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
     public async Task Records_are_written_and_read()
     {
         var topic = kafka.NewName("records");
-        (await Logctl.RunAsync($"topics create {topic} --partitions 3")).Succeeded();
+        await Logctl.CreateTopicsAsync(topic, "--partitions 3");
         (await Logctl.RunAsync($"produce {topic} --codec zstd --key-separator :", "a:1\nb:2\nc:3\n")).Succeeded();
         Assert.Equal(["1", "2", "3"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines.Order(StringComparer.Ordinal));
         Assert.Equal(["Kafka"], await Logctl.ColumnsAsync("cluster describe", "program"));

@@ -11,7 +11,7 @@ internal static class AdministrationScenarios
 
     private static async Task<string> NewTopicAsync(Logctl logctl, string name)
     {
-        (await logctl.RunAsync($"topics create {name} --partitions 2")).Succeeded();
+        await logctl.CreateTopicsAsync(name, "--partitions 2");
         foreach (var partition in new[] { 0, 1 })
             (
                 await logctl.RunAsync(
@@ -143,7 +143,7 @@ internal static class AdministrationScenarios
 
     public static async Task Configuration_keys_are_changed_one_by_one(Logctl logctl, string topic)
     {
-        (await logctl.RunAsync($"topics create {topic} --config segment.ms=3600000")).Succeeded();
+        await logctl.CreateTopicsAsync(topic, "--config segment.ms=3600000");
         (await logctl.RunAsync($"config alter topic/{topic} --set retention.ms=1234 --validate-only")).Succeeded();
         Assert.DoesNotContain(
             "1234",
@@ -173,7 +173,7 @@ internal static class AdministrationScenarios
 
     public static async Task Partitions_are_added(Logctl logctl, string topic)
     {
-        (await logctl.RunAsync($"topics create {topic} --partitions 1")).Succeeded();
+        await logctl.CreateTopicsAsync(topic, "--partitions 1");
         (await logctl.RunAsync($"topics alter {topic} --partitions 3 --validate-only")).Succeeded();
         Assert.Single((await logctl.RunAsync($"topics describe {topic} -o jsonl")).Succeeded().Objects);
         (await logctl.RunAsync($"topics alter {topic} --partitions 3")).Succeeded();

@@ -7,7 +7,7 @@ internal static class InspectionScenarios
 {
     public static async Task One_record_is_found_in_every_way(Logctl logctl, string bootstrap, string name)
     {
-        await logctl.LinesAsync($"topics create {name} --partitions 12");
+        await logctl.CreateTopicsAsync(name, "--partitions 12");
         await logctl.LinesAsync(
             $"produce {name} --key-separator :",
             string.Join('\n', Enumerable.Range(0, 999).Select(number => $"{(number < 600 ? "hot" : $"k{number}")}:hay"))
@@ -43,7 +43,7 @@ internal static class InspectionScenarios
 
     public static async Task Moves_of_a_group_are_remembered_and_undone(Logctl logctl, string name)
     {
-        await logctl.LinesAsync($"topics create {name} --partitions 1");
+        await logctl.CreateTopicsAsync(name, "--partitions 1");
         await logctl.LinesAsync($"produce {name} --key-separator :", "a:0\nb:1\nc:2\nd:3\n");
         (await logctl.RunAsync($"offsets reset {name} --topic {name} --to 2026-01-31T12:00+01:00"))
             .Failed(0, "means 2026-01-31T11:00:00.000Z")
@@ -65,7 +65,7 @@ internal static class InspectionScenarios
 
     public static async Task A_skipped_record_is_traced_through_its_dead_letter(Logctl logctl, string name)
     {
-        await logctl.LinesAsync($"topics create {name} dlq.{name} --partitions 1");
+        await logctl.CreateTopicsAsync($"{name} dlq.{name}", "--partitions 1");
         await logctl.LinesAsync($"produce {name}", "poison\ngood");
         await logctl.LinesAsync($"offsets commit {name} --offset {name}:0=0 --execute");
         await logctl.LinesAsync($"offsets skip {name} {name}:0 --dead-letter dlq.{name} --execute");
@@ -84,7 +84,7 @@ internal static class InspectionScenarios
 
     public static async Task A_member_that_hangs_is_named(Logctl logctl, string bootstrap, string name)
     {
-        await logctl.LinesAsync($"topics create {name} --partitions 1");
+        await logctl.CreateTopicsAsync(name, "--partitions 1");
         await logctl.LinesAsync($"produce {name}", "fine\nhangs");
         using var member = new ConsumerBuilder<Ignore, Ignore>(
             new ConsumerConfig

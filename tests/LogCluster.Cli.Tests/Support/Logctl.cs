@@ -42,6 +42,13 @@ internal sealed class Logctl
 
     public Task<CommandResult> RunAsync(string typed, byte[]? input) => RunAsync(typed, Start(typed), input);
 
+    /// <summary>Creates topics, and waits until the broker knows them. Kafka responds before that.</summary>
+    public async Task CreateTopicsAsync(string names, string options)
+    {
+        (await RunAsync($"topics create {names} {options}")).Succeeded();
+        await Wait.UntilAsync(async () => (await RunAsync($"topics describe {names}")).ExitCode == 0);
+    }
+
     /// <summary>Uses the output of a shell command as input, and a terminal for the output, which also shows stderr.</summary>
     public Task<CommandResult> RunOnTerminalAsync(string typed, string inputCommand) =>
         RunAsync(typed, Start("script", ["--quiet", "--return", "--command", $"{inputCommand} | {Executable} {typed}", "/dev/null"]), null);

@@ -5,8 +5,8 @@ internal static class QueueScenarios
 {
     public static async Task A_rejected_record_is_found_and_sent_back_once(Logctl logctl, string name)
     {
-        await logctl.LinesAsync($"topics create {name} --partitions 1");
-        await logctl.LinesAsync($"topics create dlq.{name} --config errors.deadletterqueue.group.enable=true");
+        await logctl.CreateTopicsAsync(name, "--partitions 1");
+        await logctl.CreateTopicsAsync($"dlq.{name}", "--config errors.deadletterqueue.group.enable=true");
         await logctl.LinesAsync($"config alter group/{name} --set errors.deadletterqueue.topic.name=dlq.{name}");
         await logctl.LinesAsync($"produce {name} --key k --header trace=7", "good\nbad");
         var take = $"consume {name} --share-group {name} --count 1 --follow";

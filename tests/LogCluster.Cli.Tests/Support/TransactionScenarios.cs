@@ -7,7 +7,7 @@ internal static class TransactionScenarios
 {
     public static async Task A_transaction_is_described_with_what_waits_for_it_and_aborted(Logctl logctl, string bootstrap, string name)
     {
-        (await logctl.RunAsync($"topics create {name} --partitions 1")).Succeeded();
+        await logctl.CreateTopicsAsync(name, "--partitions 1");
         (await logctl.RunAsync($"offsets commit {name} --offset {name}:0=0 --execute")).Succeeded();
         using var transaction = new OpenTransaction(bootstrap, name, name, name);
         (await logctl.RunAsync($"produce {name}", "behind it\n")).Succeeded();
